@@ -1,7 +1,7 @@
 //! The items that most tests need, from all of Rashomon's crates.
 //!
 //! - To test a store that is a Rust library, implement [`Embedded`], and run a
-//!   [`Test`](crate::Test), as on the [front page](crate). For a single run, give a [`Plan`] to a
+//!   [`Test`], as on the [front page](crate). For a single run, give a [`Plan`] to a
 //!   [`Runner`].
 //! - To check the operations of your own test, record them with a [`Recorder`], and describe the
 //!   correct behaviour with a [`SequentialModel`].
@@ -22,4 +22,7 @@ pub use rashomon_nemesis::{FaultPlan, Node, Schedule};
 #[doc(no_inline)]
 pub use rashomon_report::save;
 #[doc(no_inline)]
-pub use rashomon_systems::embedded::{Embedded, InProcess, Setup, StartError};
+pub use rashomon_systems::embedded::{Embedded, InProcess, Network, Setup, StartError};
+
+#[doc(no_inline)]
+pub use crate::Test;

@@ -22,21 +22,26 @@ pub const RETRY_DELAY: Duration = Duration::from_millis(50);
 #[doc(hidden)]
 pub const NO_CONNECTION: &str = "no connection";
 
-/// The result of sending an operation to one node.
+/// The result of sending an operation to one node. The checker trusts it, so a wrong variant causes a
+/// false violation. Only [`Unsure`](Self::Unsure) is always correct.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Attempt {
-    /// The operation succeeded with this result.
+    /// The operation has taken effect, exactly once. This is the value that it read or, for an update,
+    /// the operation's own `value`.
     Done(Value),
-    /// The operation was rejected, and retrying at another node would not help.
+    /// The operation has not taken effect and never will, for this reason. An example is a
+    /// compare-and-set that found another value. It is recorded as failed, and is not retried.
     Refused(String),
-    /// This node did not execute the operation, but another node might.
+    /// This attempt has not taken effect and never will, so the client sends the operation to another
+    /// node. A node that has already proposed or forwarded it must not return this.
     Elsewhere {
         /// The leader, if this node knows it.
         leader: Option<Node>,
         /// The node's error message.
         why: String,
     },
-    /// The attempt is indeterminate, for example after a timeout.
+    /// The operation may have taken effect, or may do so at any later time, as after a timeout or a
+    /// change of leader. It is recorded as indeterminate, with this reason.
     Unsure(String),
 }
 

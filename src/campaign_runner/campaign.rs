@@ -4,9 +4,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use rashomon_harness::campaign::{
-    EarlierRuns, Ending, Loaded, Log, Plan, Shard, Signature, Summary, Triaged,
-};
+use rashomon_harness::campaign::{EarlierRuns, Ending, Loaded, Log, Plan, Shard, Summary, Triaged};
 use rashomon_harness::comparison::plan::Mode;
 use rashomon_harness::hunt::Reproduction;
 use rashomon_harness::triage::KnownIssues;
@@ -14,6 +12,7 @@ use rashomon_report::campaign as report;
 use rashomon_report::summary::Stage;
 
 use super::jobs::Job;
+use super::minimised_schedule::ShortCommand;
 use super::simulated::write_violation_reports;
 use super::{
     CampaignExecutor, CampaignLimits, Environment, Failure, Repeated, RunningPage, ShardRuns,
@@ -28,6 +27,8 @@ pub(crate) struct CampaignSettings {
     pub(crate) shard: Shard,
     pub(crate) limits: CampaignLimits,
     pub(crate) known: KnownIssues,
+    /// The commands of minimised schedules, if the store has virtual time.
+    pub(crate) short_command: Option<Box<ShortCommand>>,
 }
 
 /// A campaign whose log is open.
@@ -45,8 +46,8 @@ pub(crate) struct CampaignResult {
     pub(crate) triaged: Triaged,
     /// What the repetitions of each violation in virtual time showed, by the name of its run.
     pub(crate) repeated: BTreeMap<String, Repeated>,
-    /// The first violation in virtual time, and its short form.
-    pub(crate) reproduction: Option<(Signature, Reproduction)>,
+    /// The result of minimising the first violation in virtual time, if `triaged` shows it.
+    pub(crate) reproduction: Option<Reproduction>,
     pub(crate) stage: Stage,
     /// The result of saving. The other fields are complete even after an error.
     pub(crate) saved: Result<(), Failure>,
@@ -67,7 +68,8 @@ impl<'a> Campaign<'a> {
     /// Executes the runs that have no verdict yet, minimises their violations, and saves the summary.
     pub(crate) fn run(self, environment: Environment<'a>) -> Result<CampaignResult, Failure> {
         let Campaign { settings, directory, log, earlier_runs } = self;
-        let &CampaignSettings { ref jobs, ref plan, shard, limits, ref known } = settings;
+        let &CampaignSettings { ref jobs, ref plan, shard, limits, ref known, ref short_command } =
+            settings;
         let earlier = Loaded::lines(directory)?;
         let observer = environment.observer;
         let executor = CampaignExecutor::new(directory, jobs, limits, known.clone(), environment);
@@ -78,6 +80,9 @@ impl<'a> Campaign<'a> {
         let mut stored = Stored::of_campaign(plan.clone(), lines, known.clone());
         stored.uncounted = earlier_runs.uncounted_violations(plan);
         executor.minimise(&mut stored, shard);
+        let reproduction = short_command
+            .as_ref()
+            .and_then(|command| executor.minimise_schedule(&mut stored, shard, command));
         let is_interrupted = executor.is_stopped();
         let mut triaged = stored.triage(Summary::of(plan, shard, &stored.records()), shard);
         // Unlike a time budget, an interruption does not say that the runs so far are enough.
@@ -92,7 +97,6 @@ impl<'a> Campaign<'a> {
             report::link(&mut triaged.summary, directory);
             if is_interrupted { Ok(()) } else { Ok(triaged.summary.complete(directory, shard)?) }
         });
-        let reproduction = executor.shrink_first_violation(&triaged);
         let stage = if is_complete { Stage::Finished } else { Stage::Interrupted };
         let repeated = executor.into_repeated();
         Ok(CampaignResult { stored, triaged, repeated, reproduction, stage, saved })

@@ -33,6 +33,8 @@ pub(crate) struct CampaignLimits {
     pub(crate) until_violation: bool,
     /// Whether it stops at the first run that cannot be executed, because the others would fail alike.
     pub(crate) until_error: bool,
+    /// Whether a violation in virtual time is repeated and minimised.
+    pub(crate) repeats_violations: bool,
     /// Maximum number of attempts for a run that hits an infrastructure failure.
     pub(crate) tries: u32,
     /// Whether to keep the directories of valid runs.
@@ -54,6 +56,7 @@ impl CampaignLimits {
             deadline: None,
             until_violation: false,
             until_error: false,
+            repeats_violations: true,
             tries: 3,
             keep_valid: false,
             recovery_timeout: None,
@@ -73,6 +76,7 @@ impl CampaignLimits {
             deadline: None,
             until_violation: false,
             until_error: false,
+            repeats_violations: true,
             tries: 2,
             keep_valid: false,
             recovery_timeout,

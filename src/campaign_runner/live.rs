@@ -10,7 +10,7 @@ use rashomon_harness::results::{Results, VerdictKind};
 use rashomon_harness::run::live::with_causes;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::run::{Finished, Runner, RunnerError};
-use rashomon_harness::system::{Pace, System};
+use rashomon_harness::system::System;
 use rashomon_harness::triage::{Evidence, Line};
 use rashomon_report::save;
 use tokio::sync::watch;
@@ -141,7 +141,7 @@ impl CampaignExecutor<'_> {
             (Purpose::Seed, true) => {
                 self.simulate_and_repeat(&self.virtual_runs(system, plan), directory)
             }
-            (Purpose::Trial(_), true) => self.virtual_runs(system, plan).run(directory, Pace::Fast),
+            (Purpose::Trial(_), true) => self.virtual_runs(system, plan).run(directory),
             (Purpose::Seed, false) => {
                 self.run_in_real_time(system, plan, EarlyEnd::default(), directory)
             }

@@ -16,13 +16,14 @@ use rashomon_harness::campaign::{
     Cell, Identified, Minimised, MinimisedRun, Record, Shard, Signature, Summary,
 };
 use rashomon_harness::comparison::plan::Mode;
+use rashomon_harness::results::Results;
 use rashomon_harness::shell::quote;
 use rashomon_harness::text_file;
 use rashomon_harness::triage::{Evidence, Line};
 use rashomon_report::campaign::report_directory;
 use rashomon_simulator::scenario::ScenarioFile;
 use rashomon_simulator::shorten::shorten;
-use rashomon_simulator::verdict::{CheckedRun, run_scenario};
+use rashomon_simulator::verdict::run_scenario;
 use rashomon_simulator::{RecordOptions, Scenario, Settings, Stores, pool};
 
 use super::jobs::JobKind;
@@ -160,7 +161,7 @@ impl CampaignExecutor<'_> {
         let operations = short.scenario.operations.operations().len();
         let mut run = run_scenario(&Stores, short.scenario, RecordOptions::NOTHING).ok()?;
         run.judged.results.reproduce = replay_command(&file);
-        let described = describe(&run, &record.cell, &violation);
+        let described = describe(&run.judged.results, &record.cell, &violation);
         let nodes = Some(run.scenario.nodes).filter(|nodes| *nodes != scenario.nodes);
         let result = Minimised {
             cell: record.cell.clone(),
@@ -197,10 +198,10 @@ impl CampaignExecutor<'_> {
     }
 }
 
-/// Returns the record of `run` with the sentence and the diagram of `violation`, which is one of
-/// several that the run may have.
-fn describe(run: &CheckedRun, cell: &Cell, violation: &Signature) -> Record {
-    let mut results = run.judged.results.clone();
+/// Returns the record of a run with the sentence and the diagram of `violation`, which is one of
+/// several that its `results` may have.
+pub(super) fn describe(results: &Results, cell: &Cell, violation: &Signature) -> Record {
+    let mut results = results.clone();
     results.focus_on(&violation.guarantee);
     let mut record = record_with_verdict(cell, &results);
     if results.first_violated().is_none_or(|row| row.guarantee != violation.guarantee) {

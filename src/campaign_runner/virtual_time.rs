@@ -10,7 +10,7 @@ use std::{fmt, fs};
 use rashomon_checker::verdict::{FindingKind, VerdictKind};
 use rashomon_harness::plan::Plan;
 use rashomon_harness::results::Results;
-use rashomon_harness::run::live::RunError;
+use rashomon_harness::run::live::{RunError, with_causes};
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::run::{Finished, RunnerError};
 use rashomon_harness::system::{Pace, System, SystemError, VirtualRun};
@@ -63,8 +63,11 @@ impl CampaignExecutor<'_> {
         system: &'r dyn System,
         plan: &'r Plan,
     ) -> VirtualRuns<'r> {
-        let settings =
-            VirtualRun { pace: Pace::Fast, recovery_timeout: self.limits.recovery_timeout };
+        let settings = VirtualRun {
+            pace: Pace::Fast,
+            recovery_timeout: self.limits.recovery_timeout,
+            has_full_logs: false,
+        };
         VirtualRuns { system, plan, settings }
     }
 
@@ -75,14 +78,18 @@ impl CampaignExecutor<'_> {
         directory: &RunDir,
     ) -> Result<Finished, RunnerError> {
         let has_looked = self.has_looked_for_threads.swap(true, Ordering::Relaxed);
+        let pace = if has_looked { Pace::Fast } else { Pace::RealAtFirst };
+        let has_full_logs = self.limits.keep_valid;
         let finished =
-            runs.run(directory, if has_looked { Pace::Fast } else { Pace::RealAtFirst })?;
+            runs.execute(directory, VirtualRun { pace, has_full_logs, ..runs.settings })?;
         let results = &finished.judged.results;
-        if results.verdict == VerdictKind::Violation {
+        if results.verdict == VerdictKind::Violation && self.limits.repeats_violations {
             let repeated = match runs.repeat_violation(directory, results) {
-                // A full disk must not hide a violation.
-                Err(RunnerError::Save(error)) => Repeated::Failed(error.to_string()),
-                repeated => repeated?,
+                Ok(Some(repeated)) => repeated,
+                Ok(None) => return Err(not_in_real_time(results)),
+                // A node that waits for a thread can be late because of virtual time alone.
+                Err(error @ RunnerError::Run(_)) if is_only_late(results) => return Err(error),
+                Err(error) => Repeated::Failed(with_causes(&error)),
             };
             let mut all = self.repeated.lock().unwrap_or_else(PoisonError::into_inner);
             all.insert(directory.name(), repeated);
@@ -92,8 +99,17 @@ impl CampaignExecutor<'_> {
 }
 
 impl VirtualRuns<'_> {
-    pub(super) fn run(&self, directory: &RunDir, pace: Pace) -> Result<Finished, RunnerError> {
-        let settings = VirtualRun { pace, ..self.settings };
+    /// Executes the plan as fast as possible.
+    pub(super) fn run(&self, directory: &RunDir) -> Result<Finished, RunnerError> {
+        self.execute(directory, self.settings)
+    }
+
+    /// Executes the plan for the user to read.
+    pub(super) fn run_with_full_logs(&self, directory: &RunDir) -> Result<Finished, RunnerError> {
+        self.execute(directory, VirtualRun { has_full_logs: true, ..self.settings })
+    }
+
+    fn execute(&self, directory: &RunDir, settings: VirtualRun) -> Result<Finished, RunnerError> {
         self.system.simulate(self.plan, directory, settings).expect("the system has virtual time")
     }
 
@@ -101,7 +117,8 @@ impl VirtualRuns<'_> {
     fn repeat(&self, pace: Pace) -> Result<(bool, Vec<u8>), RunnerError> {
         let temporary = tempfile::tempdir().map_err(RunnerError::Save)?;
         let directory = RunDir::open(temporary.path());
-        let results = self.run(&directory, pace)?.judged.results;
+        let results =
+            self.execute(&directory, VirtualRun { pace, ..self.settings })?.judged.results;
         Ok((results.verdict == VerdictKind::Violation, self.history(&directory)?))
     }
 
@@ -109,13 +126,13 @@ impl VirtualRuns<'_> {
         fs::read(directory.new_history(self.plan.is_long())).map_err(RunnerError::Save)
     }
 
-    /// Repeats the run in `directory`, whose `results` have a violation. Fails if virtual time may have
-    /// caused it.
+    /// Repeats the run in `directory`, whose `results` have a violation. Returns `None` if virtual time
+    /// may have caused it.
     fn repeat_violation(
         &self,
         directory: &RunDir,
         results: &Results,
-    ) -> Result<Repeated, RunnerError> {
+    ) -> Result<Option<Repeated>, RunnerError> {
         let original = self.history(directory)?;
         let mut is_deterministic = true;
         let mut violations = 0;
@@ -131,18 +148,12 @@ impl VirtualRuns<'_> {
         // One run says nothing about a wrong result that recurs only sometimes.
         let must_recur = is_only_late || violations == RATE_RUNS || is_deterministic;
         if must_recur && !self.recurs_in_real_time(is_deterministic || is_only_late)? {
-            let message = format!(
-                "the store cannot run in virtual time: a failure did not recur at the speed of real \
-                 time, so a node may depend on a thread or on `std::time`; use `tokio::time`. The \
-                 failure was: {}",
-                results.why
-            );
-            return Err(RunError::System(SystemError::Missing(message)).into());
+            return Ok(None);
         }
-        Ok(match is_deterministic {
+        Ok(Some(match is_deterministic {
             true => Repeated::Identically,
             false => Repeated::Differently { violations },
-        })
+        }))
     }
 
     /// Returns whether the plan has a violation at the speed of real time. Unless one run
@@ -163,4 +174,14 @@ fn is_only_late(results: &Results) -> bool {
     let mut violations =
         findings.iter().filter(|finding| finding.kind.verdict() == VerdictKind::Violation);
     violations.all(|finding| finding.kind == FindingKind::NotRecovered)
+}
+
+/// Returns the error for the violation in `results`, which virtual time may have caused.
+fn not_in_real_time(results: &Results) -> RunnerError {
+    let message = format!(
+        "the store cannot run in virtual time: a failure did not recur at the speed of real time, so \
+         a node may depend on a thread or on `std::time`; use `tokio::time`. The failure was: {}",
+        results.why
+    );
+    RunError::System(SystemError::Missing(message)).into()
 }

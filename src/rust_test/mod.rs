@@ -1,14 +1,18 @@
 //! `rashomon campaign` as a Rust test of an embedded store.
 
+mod commands;
 mod run;
+mod summary;
 
 use std::marker::PhantomData;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::thread;
+use std::time::Duration;
 
 use rashomon_checker::consistency::Clocks;
 use rashomon_harness::campaign::Ending;
+use rashomon_harness::guarantees::Guarantees;
 use rashomon_harness::run::live::with_causes;
 use rashomon_harness::run::own_program_command;
 use rashomon_systems::embedded::{Embedded, TestedStore};
@@ -41,14 +45,41 @@ impl<E: Embedded> Test<E> {
         self.with(Setting::Seeds(seeds))
     }
 
-    /// States how the store orders the writes to a key. Without this, a violation of the guarantees in
-    /// `--expect` that needs perfect clocks is UNKNOWN.
+    /// Sets the number of nodes, from 2 to 9. The default is 3.
+    pub fn nodes(self, nodes: u16) -> Self {
+        self.with(Setting::Nodes(nodes))
+    }
+
+    /// Sets the duration of each run's workload.
+    pub fn time_limit(self, limit: Duration) -> Self {
+        self.with(Setting::TimeLimit(limit))
+    }
+
+    /// Sets the guarantees to check instead of linearizability, such as
+    /// `"convergence,no-lost-writes".parse()?`.
+    pub fn expect(self, guarantees: Guarantees) -> Self {
+        self.with(Setting::Expect(guarantees))
+    }
+
+    /// States how the store orders the writes to a key. Without this, a violation of the
+    /// [expected](Self::expect) guarantees that needs perfect clocks is UNKNOWN.
     pub fn clocks(self, clocks: Clocks) -> Self {
         self.with(Setting::Clocks(clocks))
     }
 
     /// Adds options of `rashomon campaign`, quoted as for a shell, such as
     /// `--nodes 5 --schedule 'at 1s kill leader for 2s'`. They override those of earlier calls.
+    ///
+    /// | subject | options |
+    /// |---|---|
+    /// | store | `--nodes`, `--expect`, `--clocks` |
+    /// | workload | `--workload`, `--concurrency`, `--rate`, `--time-limit`, `--roam`, `--seed`, `--seeds`, `--repeat` |
+    /// | faults | `--nemesis`, `--nemesis-interval`, `--schedule`, `--client-links` |
+    /// | limits | `--jobs`, `--time-budget`, `--operation-timeout`, `--recovery-timeout` |
+    /// | output | `--known`, `--junit`, `--out`, `--keep-valid`, `--verbose` |
+    ///
+    /// Only a test has `--once`. It runs the first seed a single time and prints the nodes' logs,
+    /// without repeating or minimising a violation.
     pub fn options(mut self, options: &str) -> Self {
         self.options = self.options.and_then(|mut all| all.add(options).map(|()| all));
         self
@@ -71,7 +102,7 @@ impl<E: Embedded> Test<E> {
     }
 
     /// Runs the campaign until its first violation, and prints its summary. Blocks, even within an
-    /// asynchronous test.
+    /// asynchronous test. If a VALID campaign tested little, a warning bypasses Cargo's capture.
     ///
     /// # Panics
     /// Unless the verdict is VALID. The message begins with `VIOLATION` if one was found, and

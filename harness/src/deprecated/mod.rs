@@ -39,7 +39,14 @@ impl Triaged {
     ) -> Self {
         let wrap = |result: &Minimised| {
             let (why, proof, nodes) = Default::default();
-            MinimisedRun { result: result.clone(), why, proof, nodes, is_final: true }
+            MinimisedRun {
+                result: result.clone(),
+                why,
+                proof,
+                nodes,
+                other_symptom: None,
+                is_final: true,
+            }
         };
         let minimised = Vec::from_iter(minimised.iter().map(wrap));
         Self::with_minimised_runs(summary, runs, known, &minimised)

@@ -114,6 +114,42 @@ pub(crate) async fn record_timestamps(directory: RunDir, origin: Instant) {
     }
 }
 
+/// A log that is kept in memory, and whose lines have known times.
+#[derive(Debug, Default)]
+#[doc(hidden)]
+pub struct TimedLog {
+    text: String,
+    /// The contents of [`TIMES_FILE`].
+    times: String,
+}
+
+impl TimedLog {
+    /// Appends `line`, which was logged at `time` since the start of the run.
+    pub fn push(&mut self, time: Duration, line: &str) {
+        self.text.extend([line, "\n"]);
+        self.times += &format!("{} {}\n", nanoseconds(time), self.text.len());
+    }
+
+    /// Returns the size of the lines, in bytes.
+    pub fn size(&self) -> usize {
+        self.text.len()
+    }
+
+    /// Saves any lines as the log of `node`.
+    ///
+    /// # Errors
+    /// Fails if a file cannot be written.
+    pub fn save(&self, directory: &RunDir, node: &str) -> io::Result<()> {
+        if self.text.is_empty() {
+            return Ok(());
+        }
+        let node_dir = directory.node(node);
+        fs::create_dir_all(&node_dir)?;
+        fs::write(node_dir.join(TIMES_FILE), &self.times)?;
+        fs::write(node_dir.join(LOG_FILE), &self.text)
+    }
+}
+
 /// A line of a node's log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]

@@ -9,6 +9,8 @@ pub struct VirtualRun {
     pub pace: Pace,
     /// The time allowed for recovery, if the user has set one.
     pub recovery_timeout: Option<Duration>,
+    /// Whether the nodes' logs have more than warnings and errors.
+    pub has_full_logs: bool,
 }
 
 /// The parts of a run that are also waited for in real time. That lets threads keep up, and reveals them.

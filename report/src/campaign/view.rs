@@ -83,7 +83,12 @@ fn kind_entry(kind: &Kind, identified: Option<&Identified>, place: &Path) -> Ent
         facts.extend([command, Fact::lines("minimised", minimised.map(describe))]);
     }
     facts.push(Fact::report(run.as_deref(), &|run| report_path(place, run)));
-    let title = identified.map_or(signature.to_string(), |found| found.title.clone());
+    let other_symptom = short.and_then(|short| short.other_symptom.as_ref());
+    let title = match identified.filter(|_| other_symptom.is_none()) {
+        Some(found) => found.title.clone(),
+        None => other_symptom.unwrap_or(signature).to_string(),
+    };
+    let drawn = other_symptom.or(short.map(|short| &short.result.violation)).unwrap_or(signature);
     let mut frequency = format_frequency(kind);
     if let Some(found) =
         identified.filter(|found| (found.runs_with_symptom as u64) < kind.violations)
@@ -93,7 +98,7 @@ fn kind_entry(kind: &Kind, identified: Option<&Identified>, place: &Path) -> Ent
     Entry {
         trend: kind.trend,
         run,
-        guarantee: Some(short.map_or(signature, |short| &short.result.violation).guarantee.clone()),
+        guarantee: Some(drawn.guarantee.clone()),
         facts,
         known_issue: identified.map_or(String::new(), |found| found.known_issue.clone()),
         ..Entry::titled(format!("{system}: {title}"), frequency)

@@ -1,5 +1,6 @@
 //! Selects the log lines that show the server's side of a violation, with their times in the run.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use rashomon_harness::logs::severity::Level;
@@ -22,6 +23,23 @@ const MAX_WARNINGS: usize = 6;
 const LINES_BEFORE: usize = 5;
 /// Number of lines that are shown after an identifying line.
 const LINES_AFTER: usize = 2;
+
+/// Returns the last `count` lines that the nodes of a run logged up to `observed_ns`, in order. Of a
+/// node's lines that differ only in their digits, only the last is kept.
+pub fn last_distinct_lines(directory: &RunDir, observed_ns: u64, count: usize) -> Vec<String> {
+    let logs = Logs::read(directory, observed_ns);
+    let mut distinct: Vec<&Line> = Vec::new();
+    for (_, lines) in &logs.nodes {
+        let mut seen = BTreeSet::new();
+        let earlier = lines.iter().rev().filter(|line| line.time_ns <= observed_ns);
+        // An indented line continues another, as in a backtrace.
+        let first_lines = earlier.filter(|line| !line.text.starts_with(' '));
+        distinct
+            .extend(first_lines.filter(|line| seen.insert(without_digits(&line.text))).take(count));
+    }
+    distinct.sort_by_key(|line| Reverse(line.time_ns));
+    distinct.iter().take(count).rev().map(|line| abbreviate(&line.text)).collect()
+}
 
 /// The nodes' logs around the time of a violation.
 pub(super) struct Logs {

@@ -21,6 +21,8 @@ mod steps;
 mod tests;
 mod timeline;
 
+pub use logs::last_distinct_lines;
+
 use rashomon_checker::text::quote;
 use rashomon_harness::figures::many;
 use rashomon_harness::hunt::SuspectedBug;

@@ -9,6 +9,8 @@ mod view;
 
 use rashomon_harness::figures::many;
 use rashomon_harness::hunt::Summary;
+#[doc(hidden)]
+pub use view::other_violations;
 pub use view::{FindRun, NOT_CLAIMED, reproduction_text, view};
 
 pub use crate::deprecated::hunt::*;

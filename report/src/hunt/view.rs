@@ -148,7 +148,9 @@ fn finding_entry(number: usize, finding: &SuspectedBug, find_run: FindRun<'_>) -
     }
 }
 
-fn other_violations(others: &[(Signature, String)], find_run: FindRun<'_>) -> Fact {
+/// Returns the reports of the other violations that minimising found.
+#[doc(hidden)]
+pub fn other_violations(others: &[(Signature, String)], find_run: FindRun<'_>) -> Fact {
     let link = |(other, run): &(Signature, String)| Link {
         file: Path::new(run).join(REPORT_FILE),
         label: other.to_string(),

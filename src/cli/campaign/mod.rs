@@ -132,7 +132,7 @@ impl CampaignArguments {
         let shard = self.shard.unwrap_or(Shard::WHOLE);
         let plan = campaign_plan(self, &jobs, shard);
         let known = self.summary_options.known.issues();
-        Ok((CampaignSettings { jobs, plan, shard, limits, known }, notes))
+        Ok((CampaignSettings { jobs, plan, shard, limits, known, short_command: None }, notes))
     }
 }
 

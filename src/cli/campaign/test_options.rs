@@ -4,21 +4,26 @@
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
-use clap::ArgAction;
+use clap::{Arg, ArgAction};
 use rashomon_checker::consistency::Clocks;
+use rashomon_harness::guarantees::Guarantees;
 use rashomon_harness::shell::quote;
 use rashomon_harness::system::System;
 
 use super::CampaignArguments;
 use super::config_file::is_overridden;
 use crate::campaign_runner::{CampaignSettings, Failure};
+use crate::cli::run_options::Expectation;
 use crate::cli::shared::known::KnownOption;
 use crate::cli::shared::system::SelectedStore;
 use crate::cli::{Command, definition, first_line, parse, scope};
 
-/// The options of `rashomon campaign` that apply to a test.
-const SUPPORTED: [&str; 24] = [
+/// The option that only a test has. It runs the first seed once, and prints the nodes' logs.
+pub(crate) const ONCE: &str = "once";
+/// The options that apply to a test.
+const SUPPORTED: [&str; 25] = [
     "client-links",
     "clocks",
     "concurrency",
@@ -30,6 +35,7 @@ const SUPPORTED: [&str; 24] = [
     "nemesis",
     "nemesis-interval",
     "nodes",
+    ONCE,
     "operation-timeout",
     "out",
     "rate",
@@ -49,6 +55,9 @@ const SUPPORTED: [&str; 24] = [
 #[derive(Clone, Debug)]
 pub(crate) enum Setting {
     Seeds(RangeInclusive<u64>),
+    Nodes(u16),
+    TimeLimit(Duration),
+    Expect(Guarantees),
     Clocks(Clocks),
     /// The option with this identifier, as the words of a command line.
     Words {
@@ -61,6 +70,9 @@ impl Setting {
     fn id(&self) -> &str {
         match self {
             Setting::Seeds(_) => "seeds",
+            Setting::Nodes(_) => "nodes",
+            Setting::TimeLimit(_) => "time_limit",
+            Setting::Expect(_) => "expect",
             Setting::Clocks(_) => "clocks",
             Setting::Words { id, .. } => id,
         }
@@ -84,6 +96,11 @@ impl Setting {
                 ))?;
             }
             Setting::Seeds(seeds) => options.seeds = Some(seeds.clone()),
+            Setting::Nodes(nodes) => options.nodes = Some(*nodes),
+            Setting::TimeLimit(limit) => options.time_limit = Some(*limit),
+            Setting::Expect(guarantees) => {
+                options.expect = vec![Expectation { store: None, guarantees: guarantees.clone() }];
+            }
             Setting::Clocks(clocks) => options.clocks = Some(*clocks),
             Setting::Words { .. } => {}
         }
@@ -115,7 +132,8 @@ impl TestOptions {
     pub(crate) fn add(&mut self, text: &str) -> Result<(), String> {
         let words =
             shlex::split(text).ok_or_else(|| format!("a quote is not closed in `{text}`"))?;
-        let mut parser = definition();
+        let once = Arg::new(ONCE).long(ONCE).action(ArgAction::SetTrue);
+        let mut parser = definition().mut_subcommand("campaign", |command| command.arg(once));
         let line = ["rashomon".to_owned(), "campaign".to_owned()].into_iter().chain(words);
         let matches = parser.try_get_matches_from_mut(line).map_err(|error| first_line(&error))?;
         let (_, values) = matches.subcommand().expect("the line names a subcommand");
@@ -153,7 +171,8 @@ impl TestOptions {
 
     /// Returns the campaign that these options ask of `store`.
     pub(crate) fn campaign(&self, store: Arc<dyn System>) -> Result<TestCampaign, Failure> {
-        let words = self.0.iter().flat_map(Setting::words).cloned();
+        let of_campaign = self.0.iter().filter(|setting| setting.id() != ONCE);
+        let words = of_campaign.flat_map(Setting::words).cloned();
         let command = parse(["campaign".to_owned()].into_iter().chain(words));
         let Command::Campaign(mut arguments) = command.map_err(|error| first_line(&error))? else {
             unreachable!("the line names the subcommand");
@@ -161,7 +180,15 @@ impl TestOptions {
         self.0.iter().try_for_each(|setting| setting.apply(&mut arguments))?;
         let name = store.name();
         arguments.options.own_store = Some(SelectedStore(store, name));
-        let (settings, notes) = arguments.settings()?;
+        let (mut settings, notes) = arguments.settings()?;
+        settings.limits.until_violation = true;
+        settings.limits.until_error = true;
+        if self.has(ONCE) {
+            settings.plan.last = settings.plan.first;
+            settings.plan.repeat = 1;
+            settings.limits.tries = 1;
+            settings.limits.repeats_violations = false;
+        }
         let CampaignArguments { out, summary_options, .. } = *arguments;
         Ok(TestCampaign {
             settings,

@@ -128,8 +128,8 @@ pub(super) struct RunOptions {
 #[derive(Clone, Debug)]
 pub(super) struct Expectation {
     /// The name of the store, unless this applies to all.
-    store: Option<String>,
-    guarantees: Guarantees,
+    pub(super) store: Option<String>,
+    pub(super) guarantees: Guarantees,
 }
 
 /// Parses `[STORE=]GUARANTEES`. Splits at the last `=`, because store settings contain that sign too.

@@ -20,7 +20,8 @@ use rashomon_nemesis::{
 };
 
 use super::bypass::BypassDetector;
-use super::context::{Disks, NodeContext};
+use super::context::{Machine, NodeContext};
+use super::log::{LogSettings, Logging, NodeLog};
 use super::nodes::{Api, Nodes, Process};
 use super::runtime::NodeRuntime;
 use super::virtual_time::Simulation;
@@ -40,7 +41,8 @@ pub(super) struct EmbeddedCluster<E> {
     directory: RunDir,
     /// The active faults by id, each with whether it took effect immediately.
     active: BTreeMap<u64, (Action, bool)>,
-    disks: BTreeMap<Node, Disks>,
+    machines: BTreeMap<Node, Arc<Machine>>,
+    log_settings: Arc<LogSettings>,
     /// Generates the nodes' seeds.
     rng: ChaCha8Rng,
     /// The lives of nodes that may still have a crash to report.
@@ -56,6 +58,7 @@ impl<E: Embedded> EmbeddedCluster<E> {
         plan: &Plan,
         directory: &RunDir,
         simulation: Option<Arc<Simulation>>,
+        logging: Logging,
     ) -> Result<Box<dyn Cluster>, SystemError> {
         let all: BTreeSet<Node> = Node::first(plan.nodes).collect();
         let mut links = match simulation {
@@ -69,13 +72,16 @@ impl<E: Embedded> EmbeddedCluster<E> {
             Arc::new(Nodes { processes: Mutex::default(), links: pairs.map(open).collect() });
         // Clients call nodes directly.
         let endpoints = all.iter().map(|&node| Endpoint { node, address: NO_ADDRESS }).collect();
+        let log_settings = Arc::new(LogSettings::new(logging, simulation.clone()));
+        let machine = |node| Arc::new(Machine::new(node, NodeLog::new(node, &log_settings)));
         let mut cluster = EmbeddedCluster::<E> {
             handle: ClusterHandle::new(Arc::new(Api(nodes.clone())), endpoints, plan),
             nodes,
             links,
             directory: directory.clone(),
             active: BTreeMap::new(),
-            disks: all.iter().map(|node| (*node, Disks::default())).collect(),
+            machines: all.iter().map(|&node| (node, machine(node))).collect(),
+            log_settings,
             rng: stream(plan.seed, Stream::World),
             lives: Mutex::default(),
             bypass: Mutex::default(),
@@ -121,16 +127,16 @@ impl<E: Embedded> EmbeddedCluster<E> {
     }
 
     async fn start_node(&mut self, node: Node) -> Result<Process<E>, StartError> {
-        let data = self.directory.node(&node.to_string());
+        let data = self.directory.node(&node.to_string()).join("data");
         std::fs::create_dir_all(&data)?;
-        let disks = self.disks.entry(node).or_default().clone();
+        let machine = self.machines.get(&node).ok_or("it is not in the cluster")?.clone();
         let nodes: Arc<dyn Any + Send + Sync> = self.nodes.clone();
-        let context = NodeContext::new(node, self.rng.random(), disks, Arc::downgrade(&nodes));
+        let context = NodeContext::new(machine, self.rng.random(), Arc::downgrade(&nodes));
         lock(&self.lives).push(context.clone());
         let runtime = Arc::new(NodeRuntime::new(context, self.simulation.is_some())?);
         let setup = if let Some(simulation) = &self.simulation {
             simulation.add(&runtime);
-            let others = self.disks.keys().filter(|other| **other != node);
+            let others = self.machines.keys().filter(|other| **other != node);
             let peers = others.map(|peer| (*peer, NO_ADDRESS)).collect();
             Setup { node, address: NO_ADDRESS, peers, data }
         } else {
@@ -226,13 +232,21 @@ impl<E: Embedded> EmbeddedCluster<E> {
     }
 }
 
+/// Saves the logs, even of a cluster that did not start.
+impl<E> Drop for EmbeddedCluster<E> {
+    fn drop(&mut self) {
+        self.machines.values().for_each(|machine| machine.log.save(&self.directory));
+    }
+}
+
 impl<E: Embedded> Cluster for EmbeddedCluster<E> {
     fn client(&self, number: u16, process: u64) -> Result<Box<dyn Client>, SystemError> {
         self.handle.client(number, process)
     }
 
-    fn begin(&self, _origin: std::time::Instant) {
-        self.simulation.iter().for_each(|simulation| simulation.begin_workload());
+    fn begin(&self, origin: std::time::Instant) {
+        self.simulation.iter().for_each(|simulation| simulation.begin_workload(origin));
+        self.log_settings.begin_workload(origin);
     }
 
     fn leader(&self) -> BoxFuture<'_, Option<Leader>> {
@@ -295,7 +309,7 @@ impl<E: Embedded> Cluster for EmbeddedCluster<E> {
 
     fn stop(self: Box<Self>) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            self.kill(&self.disks.keys().copied().collect()).await;
+            self.kill(&self.machines.keys().copied().collect()).await;
             self.simulation.iter().for_each(|simulation| simulation.end());
         })
     }

@@ -1,8 +1,10 @@
 //! The state of one life of a node, from its start to its kill. The node's threads can reach it,
-//! which is how [`Setup`](super::Setup) gets its handles, and how a panic finds its node.
+//! which is how [`Setup`](super::Setup) gets its handles, and how a panic or a `tracing` event finds
+//! its node.
 
 use std::any::Any;
-use std::cell::RefCell;
+use std::backtrace::{Backtrace, BacktraceStatus};
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::panic::{self, AssertUnwindSafe, PanicHookInfo};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,19 +12,53 @@ use std::sync::{Arc, Mutex, Once, OnceLock, Weak};
 
 use rashomon_nemesis::Node;
 use tokio::sync::Notify;
+use tracing::dispatcher::{self, DefaultGuard};
+use tracing::{Dispatch, Level};
 
-/// The values that survive a node's crashes, by name.
-pub(super) type Disks = Arc<Mutex<BTreeMap<String, Arc<dyn Any + Send + Sync>>>>;
+use super::log::NodeLog;
+
+/// What survives a node's crashes.
+#[derive(Debug)]
+pub(super) struct Machine {
+    pub(super) node: Node,
+    /// The values of [`Setup::disk`](super::Setup::disk), by name.
+    pub(super) disks: Mutex<BTreeMap<String, Arc<dyn Any + Send + Sync>>>,
+    pub(super) log: Arc<NodeLog>,
+    /// Passes events to `log`.
+    dispatch: Dispatch,
+}
+
+impl Machine {
+    pub(super) fn new(node: Node, log: NodeLog) -> Self {
+        let log = Arc::new(log);
+        Machine { node, disks: Mutex::default(), dispatch: Dispatch::new(log.clone()), log }
+    }
+}
 
 thread_local! {
     static CURRENT: RefCell<Option<Arc<NodeContext>>> = const { RefCell::new(None) };
+    /// Keeps a thread that a node's runtime has started within that node.
+    static OWNER: Cell<Option<Entered>> = const { Cell::new(None) };
+}
+
+/// The thread belongs to a node until this is dropped.
+pub(super) struct Entered {
+    earlier: Option<Arc<NodeContext>>,
+    _subscriber: DefaultGuard,
+}
+
+impl Drop for Entered {
+    fn drop(&mut self) {
+        // The thread may be ending.
+        let _ = CURRENT.try_with(|current| current.replace(self.earlier.take()));
+    }
 }
 
 #[derive(Debug)]
 pub(super) struct NodeContext {
     pub(super) node: Node,
     pub(super) seed: u64,
-    pub(super) disks: Disks,
+    pub(super) machine: Arc<Machine>,
     /// The cluster's [`Nodes`](super::nodes::Nodes).
     pub(super) nodes: Weak<dyn Any + Send + Sync>,
     /// A description of the first panic, or of a failed restart.
@@ -34,24 +70,23 @@ pub(super) struct NodeContext {
 
 impl NodeContext {
     pub(super) fn new(
-        node: Node,
+        machine: Arc<Machine>,
         seed: u64,
-        disks: Disks,
         nodes: Weak<dyn Any + Send + Sync>,
     ) -> Arc<Self> {
         static HOOK: Once = Once::new();
         HOOK.call_once(|| {
             let earlier = panic::take_hook();
-            panic::set_hook(Box::new(move |info| {
-                record_panic(info);
-                earlier(info);
+            panic::set_hook(Box::new(move |info| match NodeContext::current() {
+                Some(context) => context.record_panic(info),
+                None => earlier(info),
             }));
         });
         let crash = OnceLock::new();
         Arc::new(NodeContext {
-            node,
+            node: machine.node,
             seed,
-            disks,
+            machine,
             nodes,
             crash,
             is_killed: AtomicBool::new(false),
@@ -64,9 +99,15 @@ impl NodeContext {
         CURRENT.try_with(|current| current.borrow().clone()).ok().flatten()
     }
 
-    /// Makes this thread belong to the node of `context`, or to none.
-    pub(super) fn set_current(context: Option<Arc<Self>>) {
-        CURRENT.set(context);
+    /// Makes this thread belong to the node for a while.
+    pub(super) fn enter(self: &Arc<Self>) -> Entered {
+        let earlier = CURRENT.replace(Some(self.clone()));
+        Entered { earlier, _subscriber: dispatcher::set_default(&self.machine.dispatch) }
+    }
+
+    /// Makes this thread belong to the node until it ends.
+    pub(super) fn own_thread(self: &Arc<Self>) {
+        OWNER.set(Some(self.enter()));
     }
 
     /// Ends the node's life. Its destructors can then neither send messages nor report a crash.
@@ -82,9 +123,8 @@ impl NodeContext {
     /// Calls `function` on behalf of the node, and records its panic even if the user has replaced
     /// the hook.
     pub(super) fn catch_panic<T>(self: &Arc<Self>, function: impl FnOnce() -> T) -> Option<T> {
-        let earlier = CURRENT.replace(Some(self.clone()));
+        let _entered = self.enter();
         let result = panic::catch_unwind(AssertUnwindSafe(function));
-        CURRENT.set(earlier);
         result.inspect_err(|_| self.set_crash("panicked".into())).ok()
     }
 
@@ -97,15 +137,24 @@ impl NodeContext {
     pub(super) fn crash(&self) -> Option<&str> {
         self.crash.get().map(String::as_str)
     }
-}
 
-fn record_panic(info: &PanicHookInfo<'_>) {
-    let Some(context) = NodeContext::current() else { return };
-    let payload = info.payload();
-    let owned = payload.downcast_ref::<String>().map(String::as_str);
-    let message = owned.or(payload.downcast_ref::<&str>().copied()).unwrap_or_default();
-    let location = info.location().map(|place| format!(" at {place}")).unwrap_or_default();
-    // A campaign's summary shows only the first line.
-    let first_line = message.lines().next().unwrap_or_default();
-    context.set_crash(format!("panicked{location}: {first_line}\n{message}"));
+    /// Logs a panic, and records it as the node's crash. A node that is being killed may panic.
+    fn record_panic(&self, info: &PanicHookInfo<'_>) {
+        if self.is_killed() {
+            return;
+        }
+        let payload = info.payload();
+        let owned = payload.downcast_ref::<String>().map(String::as_str);
+        let message = owned.or(payload.downcast_ref::<&str>().copied()).unwrap_or_default();
+        let location = info.location().map(|place| format!(" at {place}")).unwrap_or_default();
+        let log = &self.machine.log;
+        // A backtrace is slow to print, and later panics usually follow from the first.
+        let backtrace = (log.has_details() && self.crash().is_none()).then(Backtrace::capture);
+        let backtrace = backtrace.filter(|trace| trace.status() == BacktraceStatus::Captured);
+        let frames = backtrace.map(|trace| trace.to_string()).unwrap_or_default();
+        log.write(Level::ERROR, format_args!("panicked{location}: {message}\n{frames}"));
+        // A campaign's summary shows only the first line.
+        let first_line = message.lines().next().unwrap_or_default();
+        self.set_crash(format!("panicked{location}: {first_line}\n{message}"));
+    }
 }

@@ -2,7 +2,8 @@
 //!
 //! Implement [`Embedded`] for a node. `rashomon::Test` runs a campaign against it, and [`InProcess`] is
 //! its [`System`] for a single run. Every node has its own tokio runtime, and reaches its peers through
-//! a [`Network`] or through TCP proxies. A panic in any task of a node is reported as a crash.
+//! a [`Network`] or through TCP proxies. A panic in any task of a node is reported as a crash. Panics
+//! and `tracing` events go into the node's log.
 //!
 //! | fault | implementation |
 //! |---|---|
@@ -13,6 +14,7 @@
 mod bypass;
 mod cluster;
 mod context;
+mod log;
 mod network;
 mod nodes;
 mod runtime;
@@ -36,6 +38,7 @@ use rashomon_nemesis::{FaultKind, FaultKinds, Node};
 
 use cluster::EmbeddedCluster;
 use context::NodeContext;
+use log::Logging;
 pub use network::Network;
 #[doc(hidden)]
 pub use tested::{TestSettings, TestedStore};
@@ -59,8 +62,10 @@ pub trait Embedded: Send + Sync + Sized + 'static {
     /// timeout. If the outcome is in doubt, return [`Attempt::Unsure`].
     fn perform(&self, operation: &Operation) -> impl Future<Output = Attempt> + Send;
 
-    /// Returns the node's term if it is the leader.
-    fn leads(&self) -> Option<u64>;
+    /// Returns the node's term if it is the leader. Needed only with [`Self::HAS_LEADER`].
+    fn leads(&self) -> Option<u64> {
+        None
+    }
 }
 
 /// The parameters for starting a node.
@@ -112,7 +117,7 @@ impl Setup {
     pub fn disk<T: Default + Send + Sync + 'static>(&self, name: &str) -> Arc<T> {
         let context = context();
         let new = || Arc::new(T::default()) as _;
-        let value = lock(&context.disks).entry(name.to_owned()).or_insert_with(new).clone();
+        let value = lock(&context.machine.disks).entry(name.to_owned()).or_insert_with(new).clone();
         value.downcast().expect("each name on a node's disk has one type")
     }
 }
@@ -167,7 +172,7 @@ impl<E: Embedded> System for InProcess<E> {
         plan: &'a Plan,
         directory: &'a RunDir,
     ) -> BoxFuture<'a, Result<Box<dyn Cluster>, SystemError>> {
-        Box::pin(EmbeddedCluster::<E>::open(plan, directory, None))
+        Box::pin(EmbeddedCluster::<E>::open(plan, directory, None, Logging::Full))
     }
 }
 

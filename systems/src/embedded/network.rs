@@ -1,5 +1,6 @@
 //! The network of nodes that exchange messages without sockets.
 
+use std::panic::Location;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 use std::{fmt, io};
@@ -8,13 +9,16 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use rashomon_nemesis::Node;
 use tokio::sync::oneshot;
+use tracing::Level;
 
-use super::context::NodeContext;
+use super::context::{Machine, NodeContext};
 use super::nodes::{Nodes, Target};
 use super::{Embedded, lock};
 
 /// The longest time after which a caller notices that a message was lost, in milliseconds.
 const LOSS_DELAY_MAX_MS: u64 = 500;
+/// The target of the log lines about messages.
+const LOG_TARGET: &str = "rashomon::network";
 
 /// One node's connection to the nodes of type `E`, from [`Setup::network`](super::Setup::network).
 ///
@@ -22,6 +26,9 @@ const LOSS_DELAY_MAX_MS: u64 = 500;
 /// paused, and ends when that is killed. It obeys the faults of the link in its direction. A link
 /// loses some messages without notice. So does a receiver that is down or still starting when they
 /// arrive. A node may send messages to itself.
+///
+/// `RUST_LOG=info,rashomon=debug` logs each lost message with the place that sent it, and `trace` also
+/// logs those that arrive.
 pub struct Network<E> {
     nodes: Weak<Nodes<E>>,
     sender: Arc<NodeContext>,
@@ -40,8 +47,10 @@ impl<E: Embedded> Network<E> {
     ///
     /// `receive` must be `Clone` so that it cannot carry a one-shot channel, through which a response
     /// would bypass the link back. Use [`call`](Self::call) for that.
+    #[track_caller]
     pub fn send<R>(&self, to: Node, receive: impl FnOnce(&E) -> R + Clone + Send + 'static) {
-        self.transmit(to, |target| target.deliver(|peer| drop(receive(peer))));
+        let envelope = Envelope::new("message", &self.sender, to, Location::caller());
+        self.transmit(envelope, |target| target.deliver(|peer| drop(receive(peer))));
     }
 
     /// Sends a request: runs `handle` on the node `to`, and returns its result. Requests are handled
@@ -50,8 +59,22 @@ impl<E: Embedded> Network<E> {
     /// # Errors
     /// Fails some time after the request or the response is lost, so the request may have been
     /// handled. There is no timeout for a peer that is paused or slow.
-    pub async fn call<F>(
+    #[track_caller]
+    pub fn call<F>(
         &self,
+        to: Node,
+        handle: impl FnOnce(Arc<E>) -> F + Send + 'static,
+    ) -> impl Future<Output = io::Result<F::Output>>
+    where
+        F: Future<Output: Send + 'static> + Send + 'static,
+    {
+        // An `async fn` cannot see its caller.
+        self.call_from(Location::caller(), to, handle)
+    }
+
+    async fn call_from<F>(
+        &self,
+        place: &'static Location<'static>,
         to: Node,
         handle: impl FnOnce(Arc<E>) -> F + Send + 'static,
     ) -> io::Result<F::Output>
@@ -60,13 +83,19 @@ impl<E: Embedded> Network<E> {
     {
         let (respond, response) = oneshot::channel();
         let nodes = self.nodes.clone();
-        let link_back = (to, self.sender.node);
-        self.transmit(to, move |target| {
+        let caller = self.sender.clone();
+        self.transmit(Envelope::new("request", &self.sender, to, place), move |target| {
+            let callee = target.context.clone();
             let mut task = target.spawn(async move |peer| handle(peer).await);
             tokio::spawn(async move {
-                if let Some((result, nodes)) = task.join().await.zip(nodes.upgrade()) {
-                    lock(&nodes.links[&link_back]).send(move || drop(respond.send(result)));
-                }
+                let Some((result, nodes)) = task.join().await.zip(nodes.upgrade()) else { return };
+                let envelope = Envelope::new("response", &callee, caller.node, place);
+                lock(&nodes.links[&(to, caller.node)]).send(move || {
+                    if !caller.is_killed() {
+                        envelope.open(&caller);
+                    }
+                    drop(respond.send(result));
+                });
             });
         });
         if let Ok(result) = response.await {
@@ -77,17 +106,61 @@ impl<E: Embedded> Network<E> {
         Err(io::Error::new(io::ErrorKind::TimedOut, format!("no response from {to}")))
     }
 
-    /// Calls `deliver` on the harness's runtime when a message reaches `to`. It is dropped if the
-    /// message is lost.
-    fn transmit(&self, to: Node, deliver: impl FnOnce(Target<E>) + Send + 'static) {
+    /// Calls `deliver` on the harness's runtime when a message reaches its receiver. It is dropped if
+    /// the message is lost.
+    fn transmit(&self, envelope: Envelope, deliver: impl FnOnce(Target<E>) + Send + 'static) {
         let Some(nodes) = self.nodes.upgrade().filter(|_| !self.sender.is_killed()) else { return };
-        let Some(link) = nodes.links.get(&(self.sender.node, to)) else { return };
+        let Some(link) = nodes.links.get(&(self.sender.node, envelope.to)) else { return };
         let receivers = self.nodes.clone();
         lock(link).send(move || {
-            if let Some(target) = receivers.upgrade().and_then(|nodes| nodes.target(to)) {
+            if let Some(target) = receivers.upgrade().and_then(|nodes| nodes.target(envelope.to)) {
+                envelope.open(&target.context);
                 deliver(target);
             }
         });
+    }
+}
+
+/// Travels with a message, and logs its arrival. One that is dropped unopened logs the loss.
+struct Envelope {
+    kind: &'static str,
+    sender: Arc<Machine>,
+    to: Node,
+    /// The call that sent the message, or the request that it answers.
+    place: &'static Location<'static>,
+    is_open: bool,
+}
+
+impl Envelope {
+    fn new(
+        kind: &'static str,
+        sender: &NodeContext,
+        to: Node,
+        place: &'static Location<'static>,
+    ) -> Self {
+        Envelope { kind, sender: sender.machine.clone(), to, place, is_open: false }
+    }
+
+    fn open(mut self, receiver: &NodeContext) {
+        self.is_open = true;
+        self.log(&receiver.machine, Level::TRACE, "delivered");
+    }
+
+    fn log(&self, machine: &Machine, level: Level, outcome: &str) {
+        if machine.log.is_enabled(LOG_TARGET, level) {
+            let Envelope { kind, sender, to, place, .. } = self;
+            let from = sender.node;
+            let text = format_args!("{LOG_TARGET}: {outcome} {kind} {from} -> {to}, of {place}");
+            machine.log.write(level, text);
+        }
+    }
+}
+
+impl Drop for Envelope {
+    fn drop(&mut self) {
+        if !self.is_open {
+            self.log(&self.sender, Level::DEBUG, "lost");
+        }
     }
 }
 

@@ -1,7 +1,6 @@
 //! The nodes that are up, as clients and other nodes reach them.
 
 use std::collections::BTreeMap;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -32,15 +31,17 @@ impl<E: Embedded> Process<E> {
     /// A panic in a destructor is ignored, because the node is crashing anyway.
     pub(super) async fn kill(self) {
         let Process { runtime, node } = self;
-        runtime.context.kill();
+        let context = runtime.context.clone();
+        context.kill();
         if runtime.is_virtual {
             // Another thread would not be deterministic. A task that a destructor spawns must not run.
             let handle = runtime.tokio().handle().clone();
             let _entered = handle.enter();
-            let _ = catch_unwind(AssertUnwindSafe(|| drop((runtime, node))));
+            context.catch_panic(|| drop((runtime, node)));
             return;
         }
         let shut_down = move || {
+            let _entered = context.enter();
             Arc::into_inner(runtime).into_iter().for_each(NodeRuntime::shut_down);
             drop(node);
         };
@@ -52,7 +53,7 @@ impl<E: Embedded> Process<E> {
 pub(super) struct Target<E> {
     node: Arc<E>,
     runtime: Handle,
-    context: Arc<NodeContext>,
+    pub(super) context: Arc<NodeContext>,
     inbox: UnboundedSender<Message>,
     is_paused: bool,
 }

@@ -33,7 +33,7 @@ impl NodeRuntime {
             builder.worker_threads(1).enable_all();
         }
         let owner = context.clone();
-        builder.on_thread_start(move || NodeContext::set_current(Some(owner.clone())));
+        builder.on_thread_start(move || owner.own_thread());
         let runtime = builder.build()?;
         let (inbox, mut messages) = unbounded_channel::<Message>();
         runtime.spawn(async move {

@@ -13,6 +13,7 @@ use rashomon_harness::system::{
 };
 
 use super::cluster::EmbeddedCluster;
+use super::log::Logging;
 use super::virtual_time::{Obstacle, Simulation};
 use super::{Embedded, InProcess};
 
@@ -26,6 +27,8 @@ pub struct TestSettings {
     pub properties: Properties,
     /// Whether the nodes run in virtual time.
     pub has_virtual_time: bool,
+    /// Whether the nodes' log lines are also printed.
+    pub prints_logs: bool,
 }
 
 /// A system whose nodes are values of type `E`.
@@ -35,12 +38,13 @@ pub struct TestedStore<E> {
     settings: TestSettings,
     /// The simulation that the nodes join, if this system belongs to one run in virtual time.
     simulation: Option<Arc<Simulation>>,
+    has_full_logs: bool,
 }
 
 impl<E> TestedStore<E> {
     /// Returns the system of a test.
     pub fn new(settings: TestSettings) -> Self {
-        TestedStore { store: InProcess::default(), settings, simulation: None }
+        TestedStore { store: InProcess::default(), settings, simulation: None, has_full_logs: true }
     }
 }
 
@@ -92,7 +96,11 @@ impl<E: Embedded> System for TestedStore<E> {
         let directory = directory.clone();
         let settings = self.settings.clone();
         let finished = Simulation::run(plan.seed, run.pace, async move |simulation| {
-            let system = TestedStore { simulation: Some(simulation), ..Self::new(settings) };
+            let system = TestedStore {
+                simulation: Some(simulation),
+                has_full_logs: run.has_full_logs,
+                ..Self::new(settings)
+            };
             let runner = Runner::new(&system, &plan).recovery_timeout(run.recovery_timeout);
             runner.until_violation(run.pace == Pace::Real).run(&directory).await
         });
@@ -110,6 +118,11 @@ impl<E: Embedded> System for TestedStore<E> {
         plan: &'a Plan,
         directory: &'a RunDir,
     ) -> BoxFuture<'a, Result<Box<dyn Cluster>, SystemError>> {
-        Box::pin(EmbeddedCluster::<E>::open(plan, directory, self.simulation.clone()))
+        let logging = match (self.settings.prints_logs, self.has_full_logs) {
+            (true, _) => Logging::Printed,
+            (false, true) => Logging::Full,
+            (false, false) => Logging::Warnings,
+        };
+        Box::pin(EmbeddedCluster::<E>::open(plan, directory, self.simulation.clone(), logging))
     }
 }

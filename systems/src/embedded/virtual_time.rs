@@ -7,13 +7,12 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use rashomon_harness::system::Pace;
 use rashomon_nemesis::Node;
 use tokio::runtime::Builder;
 
-use super::context::NodeContext;
 use super::lock;
 use super::runtime::NodeRuntime;
 
@@ -61,6 +60,8 @@ pub(super) struct Simulation {
     /// Each node's runtime, and the tick that its clock has reached.
     nodes: Mutex<Vec<(Weak<NodeRuntime>, u32)>>,
     ticks: AtomicU32,
+    /// The time of the harness's clock before the first tick.
+    epoch: OnceLock<Instant>,
     /// The tick at which the workload began.
     workload_start: OnceLock<u32>,
     /// Whether the nodes have been stopped, so that only the check remains.
@@ -101,8 +102,16 @@ impl Simulation {
         lock(&self.nodes).push((Arc::downgrade(runtime), 0));
     }
 
-    pub(super) fn begin_workload(&self) {
-        self.workload_start.get_or_init(|| self.ticks.load(Relaxed));
+    /// Notes that the workload begins at `origin` on the harness's clock.
+    pub(super) fn begin_workload(&self, origin: Instant) {
+        let elapsed = self.epoch.get().map(|epoch| origin - *epoch).unwrap_or_default();
+        self.workload_start.get_or_init(|| (elapsed.as_nanos() / TICK.as_nanos()) as u32);
+    }
+
+    /// Returns the time since the workload began, if it has.
+    pub(super) fn workload_time(&self) -> Option<Duration> {
+        let start = self.workload_start.get()?;
+        Some(TICK * self.ticks.load(Relaxed).saturating_sub(*start))
     }
 
     pub(super) fn end(&self) {
@@ -111,6 +120,8 @@ impl Simulation {
 
     fn drive<F: Future>(&self, seed: u64, pace: Pace, run: F) -> Result<F::Output, Obstacle> {
         let harness = paused_runtime(seed).build()?;
+        self.epoch
+            .get_or_init(|| harness.block_on(async { tokio::time::Instant::now().into_std() }));
         let mut run = Box::pin(run);
         while !self.is_over.load(Relaxed) {
             if let Ok(output) =
@@ -139,14 +150,14 @@ impl Simulation {
             };
             // The clock of a node that was paused or down jumps ahead.
             let missed = tick - std::mem::replace(clock, tick) - 1;
-            NodeContext::set_current(Some(runtime.context.clone()));
+            let entered = runtime.context.enter();
             runtime.tokio().block_on(async {
                 if missed > 0 {
                     tokio::time::advance(TICK * missed).await;
                 }
                 tokio::time::sleep(TICK).await;
             });
-            NodeContext::set_current(None);
+            drop(entered);
             let panic = runtime.context.crash().unwrap_or_default();
             if let Some((_, meaning)) = UNSUPPORTED.iter().find(|(text, _)| panic.contains(text)) {
                 return Err(Obstacle::Unsupported(runtime.context.node, meaning));

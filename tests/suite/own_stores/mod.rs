@@ -23,6 +23,8 @@ mod restarts;
 mod retries;
 #[cfg(target_os = "linux")]
 mod runtime;
+mod rust_guide;
+mod rust_test_output;
 mod rust_tests;
 mod saved_inputs;
 mod setup_errors;

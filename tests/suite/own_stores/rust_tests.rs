@@ -6,11 +6,11 @@ use std::net::SocketAddr;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, mpsc};
 use std::time::{Duration, Instant, SystemTime};
 
 use rashomon::prelude::*;
-use rashomon::{Network, Test};
 use tokio::task::JoinSet;
 
 use crate::covering::generator;
@@ -33,6 +33,8 @@ const CANNOT_RESTART: u8 = 12;
 const CHECKS_ORDER: u8 = 13;
 const PANICS_IN_MESSAGE: u8 = 14;
 const MEASURES_PAUSES: u8 = 15;
+/// Forgets in its first run, and cannot start in any other.
+const FORGETS_AND_STARTS_ONCE: u8 = 16;
 
 /// A value with its version: a counter, and the seed and number of its writer's operation.
 type Versioned = ((u64, u64), Value);
@@ -114,6 +116,9 @@ async fn measure_pauses(node: Node) {
     }
 }
 
+/// The number of nodes of [`FORGETS_AND_STARTS_ONCE`] that have started for the first time.
+static FIRST_STARTS: AtomicUsize = AtomicUsize::new(0);
+
 struct PanicsWhenDropped;
 
 impl Drop for PanicsWhenDropped {
@@ -133,6 +138,11 @@ impl<const FLAW: u8> Embedded for Register<FLAW> {
         match FLAW {
             PANICS_AFTER_RESTART if is_restart => drop(tokio::spawn(async { panic!("torn log") })),
             CANNOT_RESTART if is_restart => return Err("the log has a gap".into()),
+            FORGETS_AND_STARTS_ONCE
+                if !is_restart && FIRST_STARTS.fetch_add(1, Ordering::Relaxed) >= 3 =>
+            {
+                return Err("the lock file is taken".into());
+            }
             CHECKS_ORDER | PANICS_IN_MESSAGE => {
                 drop(tokio::spawn(send_numbers::<FLAW>(setup.network(), setup.node)));
             }
@@ -145,7 +155,10 @@ impl<const FLAW: u8> Embedded for Register<FLAW> {
             _ => {}
         }
         Ok(Register {
-            values: if FLAW == FORGETS { Default::default() } else { setup.disk("values") },
+            values: match FLAW {
+                FORGETS | FORGETS_AND_STARTS_ONCE => Default::default(),
+                _ => setup.disk("values"),
+            },
             nodes: setup.nodes().collect(),
             network: setup.network(),
             next_writer: Mutex::new(setup.seed()),
@@ -182,10 +195,6 @@ impl<const FLAW: u8> Embedded for Register<FLAW> {
             .await
             .map_or(Attempt::Unsure("no quorum".into()), Attempt::Done)
     }
-
-    fn leads(&self) -> Option<u64> {
-        None
-    }
 }
 
 const SHORT: &str = "--time-limit 5s --rate 50 --jobs 1";
@@ -196,7 +205,7 @@ fn simulated<const FLAW: u8>() -> Test<Register<FLAW>> {
 }
 
 /// Runs `test` with its files in `out`, and returns the message of its panic.
-fn failure_in<E: Embedded>(test: Test<E>, out: &Path) -> String {
+pub(super) fn failure_in<E: Embedded>(test: Test<E>, out: &Path) -> String {
     let test = test.options(&format!("--out '{}'", out.display()));
     let panic = catch_unwind(AssertUnwindSafe(|| test.run())).expect_err("the test fails");
     *panic.downcast().expect("a message")
@@ -213,13 +222,17 @@ pub(super) fn assert_fails<E: Embedded>(test: Test<E>, verdict: &str, parts: &[&
     message
 }
 
-/// Returns the histories under `directory`.
-fn histories(directory: &Path) -> Vec<String> {
+/// Returns the contents of the files called `name` under `directory`.
+pub(super) fn files_named(name: &str, directory: &Path) -> Vec<String> {
     let entries = fs::read_dir(directory).unwrap().flatten();
     let is_directory = |entry: &fs::DirEntry| entry.file_type().unwrap().is_dir();
     let children: Vec<PathBuf> = entries.filter(is_directory).map(|entry| entry.path()).collect();
-    let own = fs::read_to_string(directory.join("history.jsonl")).ok();
-    own.into_iter().chain(children.iter().flat_map(|child| histories(child))).collect()
+    let own = fs::read_to_string(directory.join(name)).ok();
+    own.into_iter().chain(children.iter().flat_map(|child| files_named(name, child))).collect()
+}
+
+fn histories(directory: &Path) -> Vec<String> {
+    files_named("history.jsonl", directory)
 }
 
 #[test]
@@ -341,10 +354,50 @@ fn a_violation_in_virtual_time_is_explained_repeated_and_minimised() {
     assert!(message.starts_with("VIOLATION"), "{message}");
     assert!(message.contains("is deterministic"), "{message}");
     assert!(!message.contains("rashomon test") && !message.contains("rashomon again"), "{message}");
-    let (_, minimised) = message.split_once("Minimised").expect(&message);
-    assert!(minimised.contains("kill") && minimised.contains("reproduced in"), "{message}");
+    let (_, schedule) = message.split_once("schedule").expect(&message);
+    assert!(schedule.contains("kill") && schedule.contains("reproduced in"), "{message}");
+    assert_eq!(message.matches("RASHOMON_OPTIONS").count(), 1, "{message}");
+    assert!(message.contains("-minimised/report.html"), "{message}");
     let reports = message.split_whitespace().filter(|word| word.ends_with(".html"));
     assert!(reports.map(|report| assert!(Path::new(report).is_file(), "{report}")).count() >= 2);
+}
+
+#[test]
+fn an_error_in_a_repetition_does_not_replace_a_proved_violation() {
+    let parts = ["is not repeated", "the lock file is taken"];
+    assert_fails(simulated::<FORGETS_AND_STARTS_ONCE>().options(KILLS), "VIOLATION", &parts);
+}
+
+#[test]
+fn typed_settings_and_options_override_each_other_in_order() {
+    let plan_of = |test: Test<Register<CORRECT>>| {
+        let dir = TestDir::new();
+        let faults = "--schedule 'at 200ms kill n1 for 100ms' --keep-valid";
+        test.options(&format!("{faults} --out '{}'", dir.path().display())).run();
+        let [plan] = &files_named("plan.toml", dir.path())[..] else { panic!("expected one run") };
+        let plan: Plan = toml::from_str(plan).unwrap();
+        (plan.seed, plan.nodes, plan.time_limit_s, plan.guarantees.linearizable)
+    };
+    let text = "--seed 7 --nodes 4 --time-limit 2s --expect linearizable";
+    let typed = |test: Test<_>| {
+        let test = test.seeds(9..=9).nodes(5).time_limit(Duration::from_secs(1));
+        test.expect("regular".parse().unwrap())
+    };
+    assert_eq!(plan_of(typed(simulated().options(text))), (9, 5, 1.0, false));
+    assert_eq!(plan_of(typed(simulated()).options(text)), (7, 4, 2.0, true));
+}
+
+#[test]
+fn bad_typed_settings_do_not_pass() {
+    let test = simulated::<CORRECT>;
+    assert_fails(test().seeds(std::ops::RangeInclusive::new(2, 1)), "UNKNOWN", &["seeds(2..=1)"]);
+    assert_fails(test().seeds(1..=u64::MAX), "UNKNOWN", &["none above"]);
+    for nodes in [0, 1, 10, u16::MAX] {
+        assert_fails(test().nodes(nodes), "UNKNOWN", &["2 to 9"]);
+    }
+    for limit in [Duration::ZERO, Duration::MAX] {
+        assert_fails(test().time_limit(limit), "UNKNOWN", &["limit"]);
+    }
 }
 
 /// Fails only with the options from the environment that the next test passes.
@@ -354,7 +407,7 @@ fn a_store_that_forgets_passes_without_kills() {
 }
 
 #[test]
-fn the_printed_commands_repeat_the_violation() {
+fn the_printed_command_repeats_the_violation() {
     let dir = TestDir::new();
     let name = "own_stores::rust_tests::a_store_that_forgets_passes_without_kills";
     let run = |options: &str| {
@@ -364,12 +417,17 @@ fn the_printed_commands_repeat_the_violation() {
     let first = run(&format!("--seeds 3..9 {KILLS} --out runs"));
     let commands = first.lines().filter_map(|line| Some(line.split_once("RASHOMON_OPTIONS=")?.1));
     let commands: Vec<_> = commands.map(|command| shlex::split(command).unwrap()).collect();
-    assert_eq!(commands.len(), 2, "{first}");
-    for words in commands {
-        assert_eq!(words.last().unwrap(), name);
-        let repeated = run(&words[0]);
-        assert!(repeated.contains("VIOLATION") && repeated.contains("Seed 3 is"), "{repeated}");
-    }
+    let [words] = &commands[..] else { panic!("expected one command: {first}") };
+    assert_eq!(words.last().unwrap(), name);
+    let repeated = run(&words[0]);
+    let example = |output: &str| {
+        let line = output.lines().find(|line| line.trim_start().starts_with("example")).unwrap();
+        line.replace("seed 3: ", "")
+    };
+    assert!(first.contains("Seed 3 is") && !repeated.contains("Seed 3 is"), "{repeated}");
+    assert_eq!(example(&repeated), example(&first));
+    let minimised_again = run(&words[0].replace("--once", ""));
+    assert!(minimised_again.contains("Seed 3 is"), "{minimised_again}");
 }
 
 #[test]
@@ -399,6 +457,9 @@ fn a_long_command_is_not_replaced_by_one_for_the_binary() {
     let output =
         dir.spawn(test.args(["--exact", name]).env("RASHOMON_OPTIONS", options)).finish().stdout;
     assert!(output.contains("VIOLATION") && !output.contains("rashomon again"), "{output}");
+    let options = format!("--once --time-limit 2s --schedule '{schedule}' --out runs");
+    let output = dir.spawn(test.env("RASHOMON_OPTIONS", options)).finish().stdout;
+    assert!(output.contains(&schedule), "{output}");
 }
 
 #[test]
@@ -552,10 +613,6 @@ impl<const SHARED: bool> Embedded for Chatter<SHARED> {
         } else {
             operation.value.clone()
         })
-    }
-
-    fn leads(&self) -> Option<u64> {
-        None
     }
 }
 

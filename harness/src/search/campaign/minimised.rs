@@ -50,6 +50,10 @@ pub struct MinimisedRun {
     /// The number of nodes at the start, if it differs because membership changes were left out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub nodes: Option<u16>,
+    /// The symptom in the short run, if it differs from that of the whole run.
+    #[serde(skip)]
+    #[doc(hidden)]
+    pub other_symptom: Option<Signature>,
     /// Whether the result is complete without `why`, because its caller has no way to give one.
     #[serde(skip)]
     pub(crate) is_final: bool,
@@ -62,7 +66,7 @@ impl MinimisedRun {
     /// Describes `result` with the sentence and the diagram of `record`.
     pub fn new(result: Minimised, record: &Record, nodes: Option<u16>) -> Self {
         let (why, proof) = (record.why.clone(), record.proof.clone());
-        MinimisedRun { result, why, proof, nodes, is_final: false }
+        MinimisedRun { result, why, proof, nodes, other_symptom: None, is_final: false }
     }
 
     /// Returns whether this is the short form of `run`.

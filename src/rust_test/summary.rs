@@ -1,0 +1,104 @@
+//! Shows the result of a Rust test's campaign.
+
+use std::fs;
+use std::io::{self, Write};
+use std::path::Path;
+
+use rashomon_harness::campaign::{Ending, Triaged};
+use rashomon_harness::facts::Warning;
+use rashomon_harness::figures::{count, many};
+use rashomon_harness::results::Results;
+use rashomon_harness::run::run_dir::RunDir;
+use rashomon_harness::triage::Evidence;
+use rashomon_report::campaign as report;
+use rashomon_report::finding::last_distinct_lines;
+use rashomon_report::hunt::{other_violations, reproduction_rate};
+use rashomon_report::terminal::{Detail, Look, printable};
+
+use crate::campaign_runner::{CampaignResult, find_run};
+use crate::cli::campaign::test_options::TestCampaign;
+use crate::cli::campaign::{output, pages, write_junit};
+use crate::cli::for_display;
+use crate::exit::Exit;
+
+/// The number of log lines that precede a violation in the summary.
+const LOG_LINES: usize = 30;
+
+/// Returns the verdict and the summary of `result`. Writes its page, or else deletes `directory`.
+pub(super) fn summarise(
+    campaign: TestCampaign,
+    result: CampaignResult,
+    directory: &Path,
+    detail: Detail,
+) -> (Ending, String) {
+    let CampaignResult { stored, triaged, repeated, reproduction, stage, saved } = result;
+    let TestCampaign { settings, notes: mut parts, out, junit, known } = campaign;
+    parts.extend(saved.err().map(|error| format!("warning: {error}")));
+    let verdict = triaged.summary.verdict;
+    let mut view = report::view(&triaged, Some(&directory.display().to_string()));
+    view.remove_dead_links(directory);
+    if verdict != Ending::Valid || settings.limits.keep_valid || out.is_some() {
+        output::save_entries(&mut view, directory, &known);
+        view.page_path = pages::write_index(directory, &triaged, None, &stored, stage);
+    } else {
+        let _ = fs::remove_dir_all(directory);
+    }
+    if verdict == Ending::Valid {
+        let store = settings.plan.parts.first().map_or("", |part| &part.cell.store);
+        warn_about_coverage(store, &triaged);
+    }
+    let mut ending = String::new();
+    if let Some((entry, kind)) = view.kinds.first_mut().zip(triaged.summary.kinds.first()) {
+        // With `--once`, every line has been printed.
+        let run = entry.run.as_ref().filter(|_| settings.limits.repeats_violations);
+        parts.extend(run.and_then(|run| log_excerpt(&RunDir::open(directory.join(run)))));
+        if let Some(how) = kind.first.run.as_ref().and_then(|run| repeated.get(run)) {
+            ending += &format!("Seed {} is {how}.\n", kind.first.seed);
+        }
+        if let Some(found) = reproduction {
+            let find_run = |run: &str| find_run(run, &[directory.to_owned()]);
+            entry.facts.push(other_violations(&found.others, &find_run));
+            let rate = reproduction_rate(found.minimised.reproduced, found.minimised.runs);
+            ending += &format!("Minimised schedule: {rate}.\n");
+            if found.is_provisional {
+                ending += "To minimise it further, run its command without --once.\n";
+            }
+        }
+    }
+    parts.push(for_display(view.to_styled(&Look { detail, ..Look::default() })) + &ending);
+    let written = write_junit(junit.as_deref(), &stored.runs(), verdict, &view.sentence);
+    let verdict = if written == Exit::Valid { verdict } else { verdict.max(Ending::Unknown) };
+    (verdict, parts.join("\n"))
+}
+
+/// Returns the log lines that precede the violation in `run`, if there are any.
+fn log_excerpt(run: &RunDir) -> Option<String> {
+    let results = Results::read(run).ok()??;
+    let proof_end = results.proof().iter().filter_map(|operation| operation.to_ns).max();
+    let observed_ns = proof_end.or_else(|| Evidence::of_run(&results, run).time_of_violation());
+    let lines = last_distinct_lines(run, observed_ns.unwrap_or(u64::MAX), LOG_LINES);
+    let heading = "The last log lines up to the violation, without repetitions:";
+    let text = format!("{heading}\n  {}\n", lines.join("\n  "));
+    (!lines.is_empty()).then(|| for_display(printable(&text).to_string()))
+}
+
+/// Warns if a campaign tested much less than it should have. Cargo hides the output of a test that
+/// passes, but only what the printing macros write.
+fn warn_about_coverage(store: &str, triaged: &Triaged) {
+    let runs = triaged.summary.counts.runs();
+    let tested = &triaged.tally.tested;
+    let all = many(runs as usize, "run");
+    let reason = if tested.new_leaders == Some(0) && tested.effective_faults > 0 {
+        format!("its leader never changed in {all}, so failover was not tested")
+    } else {
+        let mut warnings = triaged.tally.warnings.iter();
+        let Some(common) = warnings.find(|warning| {
+            2 * warning.runs > runs && Warning::read(&warning.text).is_about_coverage()
+        }) else {
+            return;
+        };
+        format!("in {} of {all}, {}", count(common.runs as usize), common.text)
+    };
+    let line = format!("warning: {store} is VALID, but was tested little: {reason}\n");
+    let _ = io::stderr().write_all(for_display(line).as_bytes());
+}
