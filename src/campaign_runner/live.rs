@@ -137,15 +137,13 @@ impl CampaignExecutor<'_> {
         purpose: Purpose<'_>,
         directory: &RunDir,
     ) -> Result<Option<Judged>, FailedAttempt> {
-        let finished = match (purpose, system.has_virtual_time()) {
-            (Purpose::Seed, true) => {
-                self.simulate_and_repeat(&self.virtual_runs(system, plan), directory)
-            }
-            (Purpose::Trial(_), true) => self.virtual_runs(system, plan).run(directory),
-            (Purpose::Seed, false) => {
+        let finished = match (purpose, self.virtual_runs(system, plan)) {
+            (Purpose::Seed, Some(runs)) => self.simulate_and_repeat(&runs, directory),
+            (Purpose::Trial(_), Some(runs)) => runs.run(directory),
+            (Purpose::Seed, None) => {
                 self.run_in_real_time(system, plan, EarlyEnd::default(), directory)
             }
-            (Purpose::Trial(early_end), false) => {
+            (Purpose::Trial(early_end), None) => {
                 self.run_in_real_time(system, plan, early_end, directory)
             }
         };

@@ -17,8 +17,10 @@ use super::jobs::JobKind;
 use super::minimised::describe;
 use super::{CampaignExecutor, Stored};
 
-/// The real time after which minimising starts no further run.
-const MINIMISING_TIME: Duration = Duration::from_secs(20);
+/// Minimising may take as long as this many whole runs, so that a slower build gets as far.
+const MINIMISING_RUNS: u32 = 40;
+/// The least and the most real time that it gets.
+const MINIMISING_TIME: [Duration; 2] = [Duration::from_secs(20), Duration::from_secs(120)];
 /// The number of runs with full logs in which a short schedule may show its violation.
 const LOGGED_RUNS_MAX: usize = 8;
 
@@ -49,8 +51,10 @@ impl CampaignExecutor<'_> {
         let name = line.record.run.as_ref()?;
         let whole = RunDir::open(self.directory.join(name));
         let results = Results::read(&whole).ok()??;
-        let found =
-            scheduler::shrink(self, (store, &results.plan), (&whole, &results), MINIMISING_TIME);
+        let [least, most] = MINIMISING_TIME;
+        let run_time = self.virtual_run_time.get().copied().unwrap_or_default();
+        let budget = (run_time * MINIMISING_RUNS).clamp(least, most);
+        let found = scheduler::shrink(self, (store, &results.plan), (&whole, &results), budget);
 
         let mut plan = found.minimised.timeline.apply_to(&results.plan).ok()?;
         if let Some(setup) = &found.setup {
@@ -94,7 +98,7 @@ impl CampaignExecutor<'_> {
         command: &str,
         directory: &RunDir,
     ) -> Option<(Results, &'s Signature)> {
-        let finished = self.virtual_runs(store, plan).run_with_full_logs(directory).ok();
+        let finished = self.virtual_runs(store, plan)?.run_with_full_logs(directory).ok();
         let shown = finished.and_then(|Finished { judged, .. }| {
             let evidence = Evidence::of_run(&judged.results, directory);
             Some((judged, symptoms.iter().find(|symptom| evidence.why_of(symptom).is_some())?))
@@ -103,6 +107,7 @@ impl CampaignExecutor<'_> {
             let _ = directory.remove();
             return None;
         };
+        judged.results.focus_on(&symptom.guarantee);
         command.clone_into(&mut judged.results.reproduce);
         if let Err(error) = save(&judged, directory) {
             self.environment.observer.save_failed(&with_causes(&error));

@@ -3,8 +3,9 @@
 //! The repetitions show whether the seed is deterministic, and whether the violation is due to virtual
 //! time running ahead of a thread or of the real clock.
 
-use std::sync::PoisonError;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, PoisonError};
+use std::time::Instant;
 use std::{fmt, fs};
 
 use rashomon_checker::verdict::{FindingKind, VerdictKind};
@@ -13,7 +14,7 @@ use rashomon_harness::results::Results;
 use rashomon_harness::run::live::{RunError, with_causes};
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::run::{Finished, RunnerError};
-use rashomon_harness::system::{Pace, System, SystemError, VirtualRun};
+use rashomon_harness::system::{Pace, System, SystemError, VirtualRun, VirtualTime};
 
 use super::CampaignExecutor;
 
@@ -52,23 +53,24 @@ impl fmt::Display for Repeated {
 
 /// The runs of one plan.
 pub(super) struct VirtualRuns<'a> {
-    system: &'a dyn System,
+    virtual_time: Arc<dyn VirtualTime>,
     plan: &'a Plan,
     settings: VirtualRun,
 }
 
 impl CampaignExecutor<'_> {
-    pub(super) fn virtual_runs<'r>(
+    /// Returns the runs of `plan`, if `system` has virtual time.
+    pub(super) fn virtual_runs<'p>(
         &self,
-        system: &'r dyn System,
-        plan: &'r Plan,
-    ) -> VirtualRuns<'r> {
+        system: &dyn System,
+        plan: &'p Plan,
+    ) -> Option<VirtualRuns<'p>> {
         let settings = VirtualRun {
             pace: Pace::Fast,
             recovery_timeout: self.limits.recovery_timeout,
             has_full_logs: false,
         };
-        VirtualRuns { system, plan, settings }
+        Some(VirtualRuns { virtual_time: system.properties().virtual_time?, plan, settings })
     }
 
     /// Executes the first of the `runs` of a seed in `directory`, and repeats any violation.
@@ -79,11 +81,13 @@ impl CampaignExecutor<'_> {
     ) -> Result<Finished, RunnerError> {
         let has_looked = self.has_looked_for_threads.swap(true, Ordering::Relaxed);
         let pace = if has_looked { Pace::Fast } else { Pace::RealAtFirst };
+        let started = Instant::now();
         let has_full_logs = self.limits.keep_valid;
         let finished =
             runs.execute(directory, VirtualRun { pace, has_full_logs, ..runs.settings })?;
         let results = &finished.judged.results;
         if results.verdict == VerdictKind::Violation && self.limits.repeats_violations {
+            self.virtual_run_time.get_or_init(|| started.elapsed());
             let repeated = match runs.repeat_violation(directory, results) {
                 Ok(Some(repeated)) => repeated,
                 Ok(None) => return Err(not_in_real_time(results)),
@@ -110,7 +114,7 @@ impl VirtualRuns<'_> {
     }
 
     fn execute(&self, directory: &RunDir, settings: VirtualRun) -> Result<Finished, RunnerError> {
-        self.system.simulate(self.plan, directory, settings).expect("the system has virtual time")
+        self.virtual_time.run(self.plan, directory, settings)
     }
 
     /// Executes a run that is not kept. Returns whether it had a violation, and its history.

@@ -14,6 +14,7 @@ use std::future::Future;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use rashomon_checker::verdict::Finding;
@@ -40,7 +41,7 @@ pub use profile::Profile;
 pub use variation::Variation;
 pub(crate) use variation::log_uniform;
 #[doc(hidden)]
-pub use virtual_time::{Pace, VirtualRun};
+pub use virtual_time::{Pace, VirtualRun, VirtualTime};
 
 /// A boxed future that can be sent between threads.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
@@ -322,12 +323,7 @@ pub trait System: Send + Sync {
     /// Executes and checks `plan`, if the system has [virtual time](Self::has_virtual_time), which
     /// needs a runtime of its own.
     #[doc(hidden)]
-    fn simulate(
-        &self,
-        _plan: &Plan,
-        _directory: &RunDir,
-        _run: VirtualRun,
-    ) -> Option<Result<Finished, RunnerError>> {
+    fn simulate(&self, _plan: &Plan, _directory: &RunDir) -> Option<Result<Finished, RunnerError>> {
         None
     }
 
@@ -348,6 +344,8 @@ pub struct Properties {
     /// Whether the user has not said how the store orders writes. The perfect clocks of its
     /// guarantees are then only a default.
     pub has_unstated_clocks: bool,
+    /// Executes the system's runs, if it has virtual time.
+    pub virtual_time: Option<Arc<dyn VirtualTime>>,
 }
 
 /// An error that explains why a system cannot be tested as requested.

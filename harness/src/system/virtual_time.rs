@@ -1,8 +1,27 @@
-//! The settings of one run of a system that has virtual time.
+//! The runs of a system that has virtual time.
 
+use std::fmt::Debug;
 use std::time::Duration;
 
-/// How [`System::simulate`](super::System::simulate) executes a plan.
+use crate::plan::Plan;
+use crate::run::run_dir::RunDir;
+use crate::run::{Finished, RunnerError};
+
+/// Executes the runs of a system in virtual time, each of which needs a runtime of its own.
+pub trait VirtualTime: Debug + Send + Sync {
+    /// Executes and checks `plan`.
+    ///
+    /// # Errors
+    /// Fails as a [`Runner`](crate::run::Runner) does, or if the nodes need real time.
+    fn run(
+        &self,
+        plan: &Plan,
+        directory: &RunDir,
+        run: VirtualRun,
+    ) -> Result<Finished, RunnerError>;
+}
+
+/// The settings of one run in virtual time.
 #[derive(Clone, Copy, Debug)]
 pub struct VirtualRun {
     /// Whether the run also waits in real time.

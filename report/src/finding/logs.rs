@@ -29,7 +29,8 @@ const LINES_AFTER: usize = 2;
 pub fn last_distinct_lines(directory: &RunDir, observed_ns: u64, count: usize) -> Vec<String> {
     let logs = Logs::read(directory, observed_ns);
     let mut distinct: Vec<&Line> = Vec::new();
-    for (_, lines) in &logs.nodes {
+    // All lines are collected backwards.
+    for (_, lines) in logs.nodes.iter().rev() {
         let mut seen = BTreeSet::new();
         let earlier = lines.iter().rev().filter(|line| line.time_ns <= observed_ns);
         // An indented line continues another, as in a backtrace.

@@ -5,7 +5,7 @@
 use std::any::Any;
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{self, AssertUnwindSafe, PanicHookInfo};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, Once, OnceLock, Weak};
@@ -15,6 +15,7 @@ use tokio::sync::Notify;
 use tracing::dispatcher::{self, DefaultGuard};
 use tracing::{Dispatch, Level};
 
+use super::lock;
 use super::log::NodeLog;
 
 /// What survives a node's crashes.
@@ -63,6 +64,8 @@ pub(super) struct NodeContext {
     pub(super) nodes: Weak<dyn Any + Send + Sync>,
     /// A description of the first panic, or of a failed restart.
     crash: OnceLock<String>,
+    /// The places at which the node has panicked.
+    panics: Mutex<BTreeSet<String>>,
     is_killed: AtomicBool,
     /// Notified when the node is killed.
     pub(super) killed: Notify,
@@ -89,6 +92,7 @@ impl NodeContext {
             machine,
             nodes,
             crash,
+            panics: Mutex::default(),
             is_killed: AtomicBool::new(false),
             killed: Notify::new(),
         })
@@ -138,18 +142,17 @@ impl NodeContext {
         self.crash.get().map(String::as_str)
     }
 
-    /// Logs a panic, and records it as the node's crash. A node that is being killed may panic.
+    /// Logs the first panic at each place, and records the node's crash. A node that is being killed may panic.
     fn record_panic(&self, info: &PanicHookInfo<'_>) {
-        if self.is_killed() {
+        let location = info.location().map(|place| format!(" at {place}")).unwrap_or_default();
+        if self.is_killed() || !lock(&self.panics).insert(location.clone()) {
             return;
         }
         let payload = info.payload();
         let owned = payload.downcast_ref::<String>().map(String::as_str);
         let message = owned.or(payload.downcast_ref::<&str>().copied()).unwrap_or_default();
-        let location = info.location().map(|place| format!(" at {place}")).unwrap_or_default();
         let log = &self.machine.log;
-        // A backtrace is slow to print, and later panics usually follow from the first.
-        let backtrace = (log.has_details() && self.crash().is_none()).then(Backtrace::capture);
+        let backtrace = log.has_details().then(Backtrace::capture);
         let backtrace = backtrace.filter(|trace| trace.status() == BacktraceStatus::Captured);
         let frames = backtrace.map(|trace| trace.to_string()).unwrap_or_default();
         log.write(Level::ERROR, format_args!("panicked{location}: {message}\n{frames}"));

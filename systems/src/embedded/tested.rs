@@ -1,7 +1,9 @@
 //! The [`System`] of a Rust test, whose nodes run in real or virtual time.
 
+use std::fmt;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
+use std::time::Duration;
 
 use rashomon_harness::judge::Judged;
 use rashomon_harness::plan::{Hosting, Plan};
@@ -10,6 +12,7 @@ use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::run::{Finished, Runner, RunnerError};
 use rashomon_harness::system::{
     BoxFuture, Cluster, Pace, Profile, Properties, System, SystemError, Unsuitable, VirtualRun,
+    VirtualTime,
 };
 
 use super::cluster::EmbeddedCluster;
@@ -17,12 +20,15 @@ use super::log::Logging;
 use super::virtual_time::{Obstacle, Simulation};
 use super::{Embedded, InProcess};
 
+/// Returns the command that repeats the run of a plan.
+type Command = Arc<dyn Fn(&Plan) -> String + Send + Sync>;
+
 /// What a test knows about its store, apart from the type of its nodes.
 #[derive(Clone)]
 #[expect(missing_debug_implementations, reason = "it holds a closure")]
 pub struct TestSettings {
     /// Returns the command that repeats the run of a plan.
-    pub command: Arc<dyn Fn(&Plan) -> String + Send + Sync>,
+    pub command: Command,
     /// The properties of the store.
     pub properties: Properties,
     /// Whether the nodes run in virtual time.
@@ -32,19 +38,74 @@ pub struct TestSettings {
 }
 
 /// A system whose nodes are values of type `E`.
-#[expect(missing_debug_implementations, reason = "its settings hold a closure")]
 pub struct TestedStore<E> {
     store: InProcess<E>,
     settings: TestSettings,
     /// The simulation that the nodes join, if this system belongs to one run in virtual time.
     simulation: Option<Arc<Simulation>>,
-    has_full_logs: bool,
+    /// The settings of that run, or else those for [`System::simulate`].
+    run: VirtualRun,
 }
 
-impl<E> TestedStore<E> {
+impl<E: Embedded> TestedStore<E> {
     /// Returns the system of a test.
     pub fn new(settings: TestSettings) -> Self {
-        TestedStore { store: InProcess::default(), settings, simulation: None, has_full_logs: true }
+        let run = VirtualRun { pace: Pace::Fast, recovery_timeout: None, has_full_logs: true };
+        TestedStore { store: InProcess::default(), settings, simulation: None, run }
+    }
+
+    /// Returns a system that runs in real time.
+    #[deprecated(note = "use `new`")]
+    pub fn live(command: Command) -> Self {
+        let properties = Properties::default();
+        Self::new(TestSettings { command, properties, has_virtual_time: false, prints_logs: false })
+    }
+
+    /// Returns a system that runs in virtual time.
+    #[deprecated(note = "use `new`")]
+    #[expect(deprecated)]
+    pub fn simulated(command: Command, recovery_timeout: Option<Duration>) -> Self {
+        let mut store = Self::live(command);
+        store.settings.has_virtual_time = true;
+        store.run.recovery_timeout = recovery_timeout;
+        store
+    }
+
+    /// Returns `None`, because the system has not repeated the violation of any seed.
+    #[deprecated(note = "`rashomon::Test` repeats violations")]
+    pub fn end_campaign(&self, _seed: u64) -> Option<String> {
+        None
+    }
+}
+
+impl<E: Embedded> VirtualTime for TestedStore<E> {
+    fn run(
+        &self,
+        plan: &Plan,
+        directory: &RunDir,
+        run: VirtualRun,
+    ) -> Result<Finished, RunnerError> {
+        let plan = plan.clone();
+        let directory = directory.clone();
+        let settings = self.settings.clone();
+        let finished = Simulation::run(plan.seed, run.pace, async move |simulation| {
+            let system = TestedStore { simulation: Some(simulation), run, ..Self::new(settings) };
+            let runner = Runner::new(&system, &plan).recovery_timeout(run.recovery_timeout);
+            runner.until_violation(run.pace == Pace::Real).run(&directory).await
+        });
+        finished.unwrap_or_else(|obstacle| match obstacle {
+            Obstacle::Io(source) => Err(RunnerError::Save(source)),
+            _ => {
+                let message = format!("the store cannot run in virtual time: {obstacle}");
+                Err(RunError::System(SystemError::Missing(message)).into())
+            }
+        })
+    }
+}
+
+impl<E: Embedded> fmt::Debug for TestedStore<E> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("TestedStore").field("name", &E::NAME).finish_non_exhaustive()
     }
 }
 
@@ -66,7 +127,11 @@ impl<E: Embedded> System for TestedStore<E> {
     }
 
     fn properties(&self) -> Properties {
-        self.settings.properties.clone()
+        let mut properties = self.settings.properties.clone();
+        if self.has_virtual_time() {
+            properties.virtual_time = Some(Arc::new(Self::new(self.settings.clone())));
+        }
+        properties
     }
 
     fn repeat_command(&self, plan: &Plan) -> Option<String> {
@@ -83,34 +148,8 @@ impl<E: Embedded> System for TestedStore<E> {
         self.settings.has_virtual_time
     }
 
-    fn simulate(
-        &self,
-        plan: &Plan,
-        directory: &RunDir,
-        run: VirtualRun,
-    ) -> Option<Result<Finished, RunnerError>> {
-        if !self.has_virtual_time() {
-            return None;
-        }
-        let plan = plan.clone();
-        let directory = directory.clone();
-        let settings = self.settings.clone();
-        let finished = Simulation::run(plan.seed, run.pace, async move |simulation| {
-            let system = TestedStore {
-                simulation: Some(simulation),
-                has_full_logs: run.has_full_logs,
-                ..Self::new(settings)
-            };
-            let runner = Runner::new(&system, &plan).recovery_timeout(run.recovery_timeout);
-            runner.until_violation(run.pace == Pace::Real).run(&directory).await
-        });
-        Some(finished.unwrap_or_else(|obstacle| match obstacle {
-            Obstacle::Io(source) => Err(RunnerError::Save(source)),
-            _ => {
-                let message = format!("the store cannot run in virtual time: {obstacle}");
-                Err(RunError::System(SystemError::Missing(message)).into())
-            }
-        }))
+    fn simulate(&self, plan: &Plan, directory: &RunDir) -> Option<Result<Finished, RunnerError>> {
+        self.has_virtual_time().then(|| self.run(plan, directory, self.run))
     }
 
     fn start<'a>(
@@ -118,7 +157,7 @@ impl<E: Embedded> System for TestedStore<E> {
         plan: &'a Plan,
         directory: &'a RunDir,
     ) -> BoxFuture<'a, Result<Box<dyn Cluster>, SystemError>> {
-        let logging = match (self.settings.prints_logs, self.has_full_logs) {
+        let logging = match (self.settings.prints_logs, self.run.has_full_logs) {
             (true, _) => Logging::Printed,
             (false, true) => Logging::Full,
             (false, false) => Logging::Warnings,

@@ -3,12 +3,14 @@
 //! Each has its own tokio runtime with a paused clock, so that a node can be killed with all of its
 //! tasks. The runtimes take turns, and each advances by one [`TICK`].
 
+use std::pin::pin;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use futures_util::stream::{FuturesUnordered, StreamExt};
 use rashomon_harness::system::Pace;
 use rashomon_nemesis::Node;
 use tokio::runtime::Builder;
@@ -122,7 +124,9 @@ impl Simulation {
         let harness = paused_runtime(seed).build()?;
         self.epoch
             .get_or_init(|| harness.block_on(async { tokio::time::Instant::now().into_std() }));
-        let mut run = Box::pin(run);
+        // The set polls `run` only when that is woken, and not twice in every tick.
+        let mut run = FuturesUnordered::from_iter([run]);
+        let mut run = pin!(run.select_next_some());
         while !self.is_over.load(Relaxed) {
             if let Ok(output) =
                 harness.block_on(async { tokio::time::timeout(TICK, &mut run).await })
@@ -141,6 +145,8 @@ impl Simulation {
     }
 
     /// Runs each node that is not paused until its clock reaches `tick`.
+    // Inlining compiles this in the test's crate, which may be the only one that is optimised.
+    #[inline]
     fn advance_nodes(&self, tick: u32) -> Result<(), Obstacle> {
         let mut nodes = lock(&self.nodes);
         nodes.retain(|(runtime, _)| runtime.strong_count() > 0);
@@ -158,7 +164,7 @@ impl Simulation {
                 tokio::time::sleep(TICK).await;
             });
             drop(entered);
-            let panic = runtime.context.crash().unwrap_or_default();
+            let Some(panic) = runtime.context.crash() else { continue };
             if let Some((_, meaning)) = UNSUPPORTED.iter().find(|(text, _)| panic.contains(text)) {
                 return Err(Obstacle::Unsupported(runtime.context.node, meaning));
             }
