@@ -1,68 +1,48 @@
 //! Tests replicated stores the way Jepsen does: runs a cluster and its clients, injects faults,
 //! records the history of operations, and checks that history for consistency.
 //!
-//! This crate is the `rashomon` command, and [`Test`] with the [`prelude`] for tests in Rust. This example
-//! tests a store whose nodes share one map, while a node is killed. Real nodes would talk over a
-//! [`Network`].
+//! This crate is the `rashomon` command, and [`Test`] with the [`prelude`] for tests in Rust. For those,
+//! `default-features = false` leaves out the database clients. The guide `docs/embedded.md` has a Cargo
+//! profile that compiles and runs them quickly.
+//!
+//! # Example
+//!
+//! This store reads and writes each key at a majority of its nodes:
 //!
 //! ```
-//! use std::collections::BTreeMap;
-//! use std::sync::Mutex;
+#![doc = include_str!("../examples/quorum/forgetful.rs")]
 //!
-//! use rashomon::prelude::*;
-//!
-//! static MAP: Mutex<BTreeMap<String, Value>> = Mutex::new(BTreeMap::new());
-//!
-//! struct MyNode;
-//!
-//! impl Embedded for MyNode {
-//!     const NAME: &str = "shared-map";
-//!     const HAS_LEADER: bool = false;
-//!
-//!     async fn start(_setup: Setup) -> Result<Self, StartError> {
-//!         Ok(MyNode)
-//!     }
-//!
-//!     async fn perform(&self, operation: &Operation) -> Attempt {
-//!         let mut map = MAP.lock().unwrap();
-//!         let stored = map.entry(operation.key_name()).or_insert(Value::Nil);
-//!         *stored = match operation.expected_and_new() {
-//!             _ if operation.is_read() => return Attempt::Done(stored.clone()),
-//!             Some((expected, _)) if expected != stored => return Attempt::Refused("mismatch".into()),
-//!             Some((_, new)) => new.clone(),
-//!             None => operation.value.clone(),
-//!         };
-//!         Attempt::Done(operation.value.clone())
-//!     }
-//!
-//!     fn leads(&self) -> Option<u64> {
-//!         None
-//!     }
-//! }
-//!
-//! # let runs = tempfile::tempdir().unwrap();
-//! // In a `#[test]`:
-//! rashomon::Test::<MyNode>::new()
-//!     .simulated()
-//!     .seeds(7..=7)
-//!     .options("--time-limit 2s --schedule 'at 500ms kill n1 for 100ms'")
-//! #   .options(&format!("--out '{}'", runs.path().display()))
-//!     .run();
+#![doc = include_str!("../examples/quorum/test.rs")]
+//! # fn main() {}
 //! ```
+//!
+//! The test runs three nodes in virtual time, with clients and random faults. It fails with a
+//! counterexample, a short schedule of faults, and the nodes' `tracing` events:
+//!
+//! ```text
+//!   0.221s n1 INFO store: started with 0 keys
+//!   0.222s n2 INFO store: started with 0 keys
+//! …
+//! quorum: stale read (linearizable)
+//!            process 4 at n2  |- write 2 -|
+//!            process 1 at n2                 |= read -> nil =|  <- cannot be linearized
+//! schedule   then kill majority
+//!            then restart
+//! ```
+//!
+//! A node that is killed forgets its values. Once they are on its disk, the test passes:
+//!
+//! ```text
+//! let values: Arc<Mutex<BTreeMap<_, _>>> = setup.disk("values");
+//! ```
+//!
+//! # Other crates
 //!
 //! The components are separate crates: `rashomon-checker` checks histories, `rashomon-harness` runs
 //! any system, `rashomon-nemesis` defines faults, and `rashomon-simulator` runs a protocol in virtual
 //! time.
-//!
-//! The modules other than [`prelude`] are internal, and hidden from this documentation.
-//!
-//! | module | purpose |
-//! |---|---|
-//! | `cli`, `output`, `exit` | subcommands and flags, printing, and exit codes |
-//! | `campaign_runner`, `compare` | execute the runs of campaigns, hunts and comparisons |
-//! | `doctor`, `home`, `zoo`, `schema` | probes of the machine, `rashomon serve`, planted bugs, and JSON schemas |
-//! | `deprecated` | the names of earlier releases |
 
+// The modules other than `prelude` are internal. ARCHITECTURE.md describes them.
 mod campaign_runner;
 pub mod cli;
 pub mod compare;
