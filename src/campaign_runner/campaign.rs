@@ -2,7 +2,9 @@
 //! [`Test`](crate::Test) differ only in where they get the settings, and in how they show the result.
 
 use std::collections::BTreeMap;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
+use std::time::{Duration, Instant};
 
 use rashomon_harness::campaign::{EarlierRuns, Ending, Loaded, Log, Plan, Shard, Summary, Triaged};
 use rashomon_harness::comparison::plan::Mode;
@@ -26,6 +28,8 @@ pub(crate) struct CampaignSettings {
     pub(crate) plan: Plan,
     pub(crate) shard: Shard,
     pub(crate) limits: CampaignLimits,
+    /// Sets the deadline of `limits`, once the campaign runs.
+    pub(crate) time_budget: Option<Duration>,
     pub(crate) known: KnownIssues,
     /// The commands of minimised schedules, if the store has virtual time.
     pub(crate) short_command: Option<Box<ShortCommand>>,
@@ -46,7 +50,7 @@ pub(crate) struct CampaignResult {
     pub(crate) triaged: Triaged,
     /// What the repetitions of each violation in virtual time showed, by the name of its run.
     pub(crate) repeated: BTreeMap<String, Repeated>,
-    /// The result of minimising the first violation in virtual time, if `triaged` shows it.
+    /// The result of minimising the first violation in virtual time.
     pub(crate) reproduction: Option<Reproduction>,
     pub(crate) stage: Stage,
     /// The result of saving. The other fields are complete even after an error.
@@ -68,8 +72,16 @@ impl<'a> Campaign<'a> {
     /// Executes the runs that have no verdict yet, minimises their violations, and saves the summary.
     pub(crate) fn run(self, environment: Environment<'a>) -> Result<CampaignResult, Failure> {
         let Campaign { settings, directory, log, earlier_runs } = self;
-        let &CampaignSettings { ref jobs, ref plan, shard, limits, ref known, ref short_command } =
-            settings;
+        let &CampaignSettings {
+            ref jobs,
+            ref plan,
+            shard,
+            mut limits,
+            ref known,
+            ref short_command,
+            ..
+        } = settings;
+        limits.deadline = settings.time_budget.map(|budget| Instant::now() + budget);
         let earlier = Loaded::lines(directory)?;
         let observer = environment.observer;
         let executor = CampaignExecutor::new(directory, jobs, limits, known.clone(), environment);
@@ -80,9 +92,11 @@ impl<'a> Campaign<'a> {
         let mut stored = Stored::of_campaign(plan.clone(), lines, known.clone());
         stored.uncounted = earlier_runs.uncounted_violations(plan);
         executor.minimise(&mut stored, shard);
-        let reproduction = short_command
-            .as_ref()
-            .and_then(|command| executor.minimise_schedule(&mut stored, shard, command));
+        // A panic in one candidate must not lose the campaign's summary.
+        let reproduction = short_command.as_ref().and_then(|command| {
+            let minimise = || executor.minimise_schedule(&mut stored, shard, command);
+            catch_unwind(AssertUnwindSafe(minimise)).ok().flatten()
+        });
         let is_interrupted = executor.is_stopped();
         let mut triaged = stored.triage(Summary::of(plan, shard, &stored.records()), shard);
         // Unlike a time budget, an interruption does not say that the runs so far are enough.

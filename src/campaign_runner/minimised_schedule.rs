@@ -29,7 +29,7 @@ pub(crate) type ShortCommand = dyn Fn(&Plan) -> String;
 
 impl CampaignExecutor<'_> {
     /// Minimises the first kind of violation in `stored`, the runs of `shard`, if its store has virtual
-    /// time. Adds the result to `stored` and returns it, unless it does not show the violation again.
+    /// time. Returns the result, and adds it to `stored` if a run with full logs shows the violation.
     pub(super) fn minimise_schedule(
         &self,
         stored: &mut Stored,
@@ -54,7 +54,7 @@ impl CampaignExecutor<'_> {
         let [least, most] = MINIMISING_TIME;
         let run_time = self.virtual_run_time.get().copied().unwrap_or_default();
         let budget = (run_time * MINIMISING_RUNS).clamp(least, most);
-        let found = scheduler::shrink(self, (store, &results.plan), (&whole, &results), budget);
+        let mut found = scheduler::shrink(self, (store, &results.plan), (&whole, &results), budget);
 
         let mut plan = found.minimised.timeline.apply_to(&results.plan).ok()?;
         if let Some(setup) = &found.setup {
@@ -62,13 +62,15 @@ impl CampaignExecutor<'_> {
             plan.concurrency = setup.concurrency;
         }
         let command = command(&plan);
+        found.command.clone_from(&command);
         let directory = RunDir::open(self.directory.join(name.clone() + MinimisedRun::SUFFIX));
         // The minimiser also accepts another symptom of the same bug.
         let measured = found.run.as_ref().map(|run| RunDir::open(self.directory.join(run)));
         let measured = measured.and_then(|run| Signature::of(&Results::read(&run).ok()??));
         let symptoms: Vec<Signature> = [violation.clone()].into_iter().chain(measured).collect();
-        let (short, symptom) = (0..LOGGED_RUNS_MAX)
-            .find_map(|_| self.show_violation(&**store, &plan, &symptoms, &command, &directory))?;
+        let shown = (0..LOGGED_RUNS_MAX)
+            .find_map(|_| self.show_violation(&**store, &plan, &symptoms, &command, &directory));
+        let Some((short, symptom)) = shown else { return Some(found) };
         let described = describe(&short, &cell, symptom);
         let other_symptom = (*symptom != violation).then(|| symptom.clone());
         let steps = found.minimised.timeline.lines();

@@ -3,6 +3,7 @@
 //! The repetitions show whether the seed is deterministic, and whether the violation is due to virtual
 //! time running ahead of a thread or of the real clock.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError};
 use std::time::Instant;
@@ -11,10 +12,10 @@ use std::{fmt, fs};
 use rashomon_checker::verdict::{FindingKind, VerdictKind};
 use rashomon_harness::plan::Plan;
 use rashomon_harness::results::Results;
-use rashomon_harness::run::live::{RunError, with_causes};
+use rashomon_harness::run::live::with_causes;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::run::{Finished, RunnerError};
-use rashomon_harness::system::{Pace, System, SystemError, VirtualRun, VirtualTime};
+use rashomon_harness::system::{Pace, System, VirtualRun, VirtualTime};
 
 use super::CampaignExecutor;
 
@@ -88,12 +89,14 @@ impl CampaignExecutor<'_> {
         let results = &finished.judged.results;
         if results.verdict == VerdictKind::Violation && self.limits.repeats_violations {
             self.virtual_run_time.get_or_init(|| started.elapsed());
-            let repeated = match runs.repeat_violation(directory, results) {
-                Ok(Some(repeated)) => repeated,
-                Ok(None) => return Err(not_in_real_time(results)),
-                // A node that waits for a thread can be late because of virtual time alone.
-                Err(error @ RunnerError::Run(_)) if is_only_late(results) => return Err(error),
-                Err(error) => Repeated::Failed(with_causes(&error)),
+            let repeat = AssertUnwindSafe(|| runs.repeat_violation(directory, results));
+            let repeated = match catch_unwind(repeat) {
+                Ok(Ok(repeated)) => repeated,
+                Ok(Err(error @ RunnerError::NeedsRealTime(_))) => return Err(error),
+                // A missed deadline has no proof, so real time must confirm it.
+                Ok(Err(error @ RunnerError::Run(_))) if is_only_late(results) => return Err(error),
+                Ok(Err(error)) => Repeated::Failed(with_causes(&error)),
+                Err(_) => Repeated::Failed("a panic in Rashomon".into()),
             };
             let mut all = self.repeated.lock().unwrap_or_else(PoisonError::into_inner);
             all.insert(directory.name(), repeated);
@@ -130,13 +133,13 @@ impl VirtualRuns<'_> {
         fs::read(directory.new_history(self.plan.is_long())).map_err(RunnerError::Save)
     }
 
-    /// Repeats the run in `directory`, whose `results` have a violation. Returns `None` if virtual time
-    /// may have caused it.
+    /// Repeats the run in `directory`, whose `results` have a violation. Fails with
+    /// [`RunnerError::NeedsRealTime`] if virtual time may have caused it.
     fn repeat_violation(
         &self,
         directory: &RunDir,
         results: &Results,
-    ) -> Result<Option<Repeated>, RunnerError> {
+    ) -> Result<Repeated, RunnerError> {
         let original = self.history(directory)?;
         let mut is_deterministic = true;
         let mut violations = 0;
@@ -152,12 +155,16 @@ impl VirtualRuns<'_> {
         // One run says nothing about a wrong result that recurs only sometimes.
         let must_recur = is_only_late || violations == RATE_RUNS || is_deterministic;
         if must_recur && !self.recurs_in_real_time(is_deterministic || is_only_late)? {
-            return Ok(None);
+            return Err(RunnerError::NeedsRealTime(format!(
+                "a failure did not recur at the speed of real time, so a node may depend on a thread \
+                 or on `std::time`; use `tokio::time`. The failure was: {}",
+                results.why
+            )));
         }
-        Ok(Some(match is_deterministic {
+        Ok(match is_deterministic {
             true => Repeated::Identically,
             false => Repeated::Differently { violations },
-        }))
+        })
     }
 
     /// Returns whether the plan has a violation at the speed of real time. Unless one run
@@ -178,14 +185,4 @@ fn is_only_late(results: &Results) -> bool {
     let mut violations =
         findings.iter().filter(|finding| finding.kind.verdict() == VerdictKind::Violation);
     violations.all(|finding| finding.kind == FindingKind::NotRecovered)
-}
-
-/// Returns the error for the violation in `results`, which virtual time may have caused.
-fn not_in_real_time(results: &Results) -> RunnerError {
-    let message = format!(
-        "the store cannot run in virtual time: a failure did not recur at the speed of real time, so \
-         a node may depend on a thread or on `std::time`; use `tokio::time`. The failure was: {}",
-        results.why
-    );
-    RunError::System(SystemError::Missing(message)).into()
 }

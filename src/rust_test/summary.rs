@@ -12,9 +12,10 @@ use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::triage::Evidence;
 use rashomon_report::campaign as report;
 use rashomon_report::finding::last_distinct_lines;
-use rashomon_report::hunt::{other_violations, reproduction_rate};
+use rashomon_report::hunt::{other_violations, reproduction_rate, reproduction_text};
 use rashomon_report::terminal::{Detail, Look, printable};
 
+use crate::campaign_runner::jobs::Job;
 use crate::campaign_runner::{CampaignResult, find_run};
 use crate::cli::campaign::test_options::TestCampaign;
 use crate::cli::campaign::{output, pages, write_junit};
@@ -49,20 +50,35 @@ pub(super) fn summarise(
     }
     let mut ending = String::new();
     if let Some((entry, kind)) = view.kinds.first_mut().zip(triaged.summary.kinds.first()) {
+        let is_once = !settings.limits.repeats_violations;
+        let is_minimised = triaged.findings.first().is_some_and(|it| it.minimised_run.is_some());
+        let is_virtual = settings.jobs.iter().any(Job::has_virtual_time);
         // With `--once`, every line has been printed.
-        let run = entry.run.as_ref().filter(|_| settings.limits.repeats_violations);
-        parts.extend(run.and_then(|run| log_excerpt(&RunDir::open(directory.join(run)))));
+        if let Some(run) = entry.run.as_ref().filter(|_| !is_once) {
+            let has_details = is_minimised || !is_virtual || settings.limits.keep_valid;
+            parts.extend(log_excerpt(&RunDir::open(directory.join(run)), has_details));
+        }
         if let Some(how) = kind.first.run.as_ref().and_then(|run| repeated.get(run)) {
             ending += &format!("Seed {} is {how}.\n", kind.first.seed);
+        } else if is_once && is_virtual {
+            ending += "With --once, a failure is not repeated, nor confirmed in real time.\n";
         }
-        if let Some(found) = reproduction {
-            let find_run = |run: &str| find_run(run, &[directory.to_owned()]);
-            entry.facts.push(other_violations(&found.others, &find_run));
-            let rate = reproduction_rate(found.minimised.reproduced, found.minimised.runs);
-            ending += &format!("Minimised schedule: {rate}.\n");
-            if found.is_provisional {
-                ending += "To minimise it further, run its command without --once.\n";
+        let find_run = |run: &str| find_run(run, &[directory.to_owned()]);
+        match reproduction {
+            Some(found) if is_minimised => {
+                entry.facts.push(other_violations(&found.others, &find_run));
+                let rate = reproduction_rate(found.minimised.reproduced, found.minimised.runs);
+                ending += &format!("Minimised schedule: {rate}.\n");
+                if found.is_provisional {
+                    ending += "To minimise it further, run its command without --once.\n";
+                }
             }
+            Some(found) => {
+                ending +=
+                    "Its minimised schedule fails rarely, so replace --once by --repeat 20:\n";
+                ending += &reproduction_text(&kind.signature, &found, &find_run);
+            }
+            None => {}
         }
     }
     parts.push(for_display(view.to_styled(&Look { detail, ..Look::default() })) + &ending);
@@ -72,12 +88,13 @@ pub(super) fn summarise(
 }
 
 /// Returns the log lines that precede the violation in `run`, if there are any.
-fn log_excerpt(run: &RunDir) -> Option<String> {
+fn log_excerpt(run: &RunDir, has_details: bool) -> Option<String> {
     let results = Results::read(run).ok()??;
     let proof_end = results.proof().iter().filter_map(|operation| operation.to_ns).max();
     let observed_ns = proof_end.or_else(|| Evidence::of_run(&results, run).time_of_violation());
     let lines = last_distinct_lines(run, observed_ns.unwrap_or(u64::MAX), LOG_LINES);
-    let heading = "The last log lines up to the violation, without repetitions:";
+    let kind = if has_details { "log lines" } else { "warnings and errors" };
+    let heading = format!("The last {kind} up to the violation, without repetitions:");
     let text = format!("{heading}\n  {}\n", lines.join("\n  "));
     (!lines.is_empty()).then(|| for_display(printable(&text).to_string()))
 }

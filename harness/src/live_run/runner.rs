@@ -90,6 +90,10 @@ pub enum RunnerError {
     /// The history could not be checked.
     #[error(transparent)]
     Check(#[from] EvaluationError),
+    /// Virtual time has run ahead of something that a node waits for.
+    #[doc(hidden)]
+    #[error("the store cannot run in virtual time: {0}")]
+    NeedsRealTime(String),
 }
 
 impl RunnerError {

@@ -11,7 +11,7 @@ pub(crate) mod test_options;
 use std::fs;
 use std::num::NonZeroU16;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
 
 use clap::Args;
 use rashomon_harness::campaign::{Ending, Loaded, LogError, Plan, Shard, Triaged};
@@ -21,6 +21,7 @@ use rashomon_harness::shell::quote;
 use rashomon_harness::triage::{KnownIssues, Line};
 use rashomon_nemesis::parse_duration;
 use rashomon_report::campaign as report;
+use rashomon_report::summary::Stage;
 
 use super::hunt::HuntOutput;
 use super::run_options::{RunOptions, repeatable};
@@ -111,7 +112,6 @@ impl CampaignArguments {
     }
 
     /// Returns the campaign's settings, and notes on how they differ from what the user may expect.
-    /// The time budget starts now.
     fn settings(&self) -> Result<(CampaignSettings, Vec<String>), Failure> {
         let (jobs, mut notes) = expand_jobs(self)?;
         let mut concurrent = self.jobs;
@@ -122,7 +122,6 @@ impl CampaignArguments {
         };
         let limits = CampaignLimits {
             jobs: concurrent.map_or(default.jobs, |jobs| jobs.get().into()),
-            deadline: self.time_budget.map(|budget| Instant::now() + budget),
             until_violation: self.until_violation,
             tries: self.retries.map_or(default.tries, |retries| u32::from(retries) + 1),
             keep_valid: self.keep_valid,
@@ -132,7 +131,18 @@ impl CampaignArguments {
         let shard = self.shard.unwrap_or(Shard::WHOLE);
         let plan = campaign_plan(self, &jobs, shard);
         let known = self.summary_options.known.issues();
-        Ok((CampaignSettings { jobs, plan, shard, limits, known, short_command: None }, notes))
+        Ok((
+            CampaignSettings {
+                jobs,
+                plan,
+                shard,
+                limits,
+                time_budget: self.time_budget,
+                known,
+                short_command: None,
+            },
+            notes,
+        ))
     }
 }
 
@@ -209,7 +219,7 @@ fn run_campaign(
     let progress = Progress::begin(&settings.plan, shard, &directory);
     let CampaignResult { stored, triaged, stage, saved, .. } =
         campaign.run(runtime.environment(&progress))?;
-    let signal = runtime.signal_exit_code();
+    let signal = runtime.signal_exit_code().filter(|_| stage == Stage::Interrupted);
     // A shard has only some of the results, so the index page of a sharded campaign is written by
     // `rashomon merge`.
     let wider = with_earlier_violations(&stored, &directory, settings.known.clone());

@@ -186,6 +186,7 @@ impl TestOptions {
         if self.has(ONCE) {
             settings.plan.last = settings.plan.first;
             settings.plan.repeat = 1;
+            settings.limits.jobs = 1;
             settings.limits.tries = 1;
             settings.limits.repeats_violations = false;
         }

@@ -72,7 +72,8 @@ impl<E: Embedded> EmbeddedCluster<E> {
             Arc::new(Nodes { processes: Mutex::default(), links: pairs.map(open).collect() });
         // Clients call nodes directly.
         let endpoints = all.iter().map(|&node| Endpoint { node, address: NO_ADDRESS }).collect();
-        let log_settings = Arc::new(LogSettings::new(logging, simulation.clone()));
+        let log_settings =
+            Arc::new(LogSettings::new(directory.clone(), logging, simulation.clone()));
         let machine = |node| Arc::new(Machine::new(node, NodeLog::new(node, &log_settings)));
         let mut cluster = EmbeddedCluster::<E> {
             handle: ClusterHandle::new(Arc::new(Api(nodes.clone())), endpoints, plan),
@@ -235,7 +236,7 @@ impl<E: Embedded> EmbeddedCluster<E> {
 /// Saves the logs, even of a cluster that did not start.
 impl<E> Drop for EmbeddedCluster<E> {
     fn drop(&mut self) {
-        self.machines.values().for_each(|machine| machine.log.save(&self.directory));
+        self.machines.values().for_each(|machine| machine.log.save());
     }
 }
 

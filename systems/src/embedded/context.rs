@@ -6,14 +6,15 @@ use std::any::Any;
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, Write};
 use std::panic::{self, AssertUnwindSafe, PanicHookInfo};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, Once, OnceLock, Weak};
 
 use rashomon_nemesis::Node;
 use tokio::sync::Notify;
+use tracing::Dispatch;
 use tracing::dispatcher::{self, DefaultGuard};
-use tracing::{Dispatch, Level};
 
 use super::lock;
 use super::log::NodeLog;
@@ -81,6 +82,12 @@ impl NodeContext {
         HOOK.call_once(|| {
             let earlier = panic::take_hook();
             panic::set_hook(Box::new(move |info| match NodeContext::current() {
+                Some(context) if is_abort(info) => {
+                    // Neither the log nor Cargo's capture survives this.
+                    let crash = context.crash().unwrap_or("was being killed");
+                    let _ = writeln!(io::stderr(), "aborting, after {} {crash}", context.node);
+                    earlier(info);
+                }
                 Some(context) => context.record_panic(info),
                 None => earlier(info),
             }));
@@ -148,16 +155,26 @@ impl NodeContext {
         if self.is_killed() || !lock(&self.panics).insert(location.clone()) {
             return;
         }
-        let payload = info.payload();
-        let owned = payload.downcast_ref::<String>().map(String::as_str);
-        let message = owned.or(payload.downcast_ref::<&str>().copied()).unwrap_or_default();
+        let message = message_of(info);
         let log = &self.machine.log;
         let backtrace = log.has_details().then(Backtrace::capture);
         let backtrace = backtrace.filter(|trace| trace.status() == BacktraceStatus::Captured);
         let frames = backtrace.map(|trace| trace.to_string()).unwrap_or_default();
-        log.write(Level::ERROR, format_args!("panicked{location}: {message}\n{frames}"));
+        log.write_panic(format_args!("panicked{location}: {message}\n{frames}"));
         // A campaign's summary shows only the first line.
         let first_line = message.lines().next().unwrap_or_default();
         self.set_crash(format!("panicked{location}: {first_line}\n{message}"));
     }
+}
+
+fn message_of<'a>(info: &'a PanicHookInfo<'_>) -> &'a str {
+    let payload = info.payload();
+    let owned = payload.downcast_ref::<String>().map(String::as_str);
+    owned.or(payload.downcast_ref::<&str>().copied()).unwrap_or_default()
+}
+
+/// Returns whether this is the panic with which Rust aborts the process during an earlier one.
+fn is_abort(info: &PanicHookInfo<'_>) -> bool {
+    ["panic in a destructor during cleanup", "panic in a function that cannot unwind"]
+        .contains(&message_of(info))
 }

@@ -23,7 +23,7 @@ use super::virtual_time::Simulation;
 
 /// The environment variable that selects the events.
 const VARIABLE: &str = "RUST_LOG";
-/// The size at which a log ends, in bytes. A report reads no more than this.
+/// The size at which a log is full, in bytes. A report reads no more than this.
 const BYTES_MAX: usize = 8 << 20;
 
 /// What the nodes of a run log.
@@ -40,6 +40,7 @@ pub(super) enum Logging {
 /// What the logs of a cluster share.
 #[derive(Debug)]
 pub(super) struct LogSettings {
+    directory: RunDir,
     logging: Logging,
     targets: Targets,
     /// Why [`VARIABLE`] is ignored, if it is.
@@ -51,7 +52,11 @@ pub(super) struct LogSettings {
 }
 
 impl LogSettings {
-    pub(super) fn new(logging: Logging, simulation: Option<Arc<Simulation>>) -> Self {
+    pub(super) fn new(
+        directory: RunDir,
+        logging: Logging,
+        simulation: Option<Arc<Simulation>>,
+    ) -> Self {
         let default = || Targets::new().with_default(Level::INFO);
         let text = env::var(VARIABLE).ok().filter(|text| !text.is_empty());
         let (targets, error) = match text.map(|text| text.parse::<Targets>()) {
@@ -59,7 +64,7 @@ impl LogSettings {
             Some(Err(error)) => (default(), Some(error.to_string())),
             None => (default(), None),
         };
-        LogSettings { logging, targets, error, simulation, origin: OnceLock::new() }
+        LogSettings { directory, logging, targets, error, simulation, origin: OnceLock::new() }
     }
 
     pub(super) fn begin_workload(&self, origin: Instant) {
@@ -88,8 +93,8 @@ pub(super) struct NodeLog {
     settings: Arc<LogSettings>,
     max_level: LevelFilter,
     lines: Mutex<TimedLog>,
-    /// Whether the log is full or saved.
-    has_ended: AtomicBool,
+    is_full: AtomicBool,
+    is_saved: AtomicBool,
 }
 
 impl NodeLog {
@@ -99,7 +104,8 @@ impl NodeLog {
             settings: settings.clone(),
             max_level: settings.max_level(),
             lines: Mutex::default(),
-            has_ended: AtomicBool::new(false),
+            is_full: AtomicBool::new(false),
+            is_saved: AtomicBool::new(false),
         };
         if let Some(error) = &settings.error {
             let remedy = "use a list such as `info,my_store=debug`";
@@ -118,37 +124,49 @@ impl NodeLog {
         self.settings.logging != Logging::Warnings
     }
 
-    /// Appends `message`, unless the log has ended. Its further lines are indented.
+    /// Logs `message`. If the log is full, it is at most printed.
     pub(super) fn write(&self, level: Level, message: fmt::Arguments<'_>) {
-        if self.has_ended.load(Ordering::Relaxed) {
-            return;
+        let is_kept = !self.is_full.load(Ordering::Relaxed);
+        if is_kept || self.settings.logging == Logging::Printed {
+            self.emit(level, message, is_kept);
         }
-        // Formatting runs the user's code, which may panic or log, so the lock must be free.
-        let text = message.to_string();
-        if self.append(level, &text.trim_end().replace('\n', "\n    ")) >= BYTES_MAX {
-            self.has_ended.store(true, Ordering::Relaxed);
-            self.append(Level::WARN, &format!("this log is full; select less with {VARIABLE}"));
+        if is_kept && lock(&self.lines).size() >= BYTES_MAX {
+            self.is_full.store(true, Ordering::Relaxed);
+            let notice = format_args!("this log is full; select less with {VARIABLE}");
+            self.emit(Level::WARN, notice, true);
         }
     }
 
-    /// Returns the new size of the log, in bytes.
-    fn append(&self, level: Level, text: &str) -> usize {
+    /// Logs the `description` of a panic, even if the log is full.
+    pub(super) fn write_panic(&self, description: fmt::Arguments<'_>) {
+        self.emit(Level::ERROR, description, true);
+    }
+
+    /// Formatting and printing may panic or log, so neither holds the lock.
+    fn emit(&self, level: Level, message: fmt::Arguments<'_>, is_kept: bool) {
+        if self.is_saved.load(Ordering::Relaxed) {
+            return;
+        }
+        let text = message.to_string().trim_end().replace('\n', "\n    ");
         let mut lines = lock(&self.lines);
         let time = self.settings.time();
         let label = time.map_or("start".into(), |time| format!("{:.3}s", time.as_secs_f64()));
         let line = format!("{label} {} {level} {text}", self.node);
+        if is_kept {
+            lines.push(time.unwrap_or_default(), &line);
+        }
+        drop(lines);
         if self.settings.logging == Logging::Printed {
             eprintln!("{line}");
         }
-        lines.push(time.unwrap_or_default(), &line);
-        lines.size()
     }
 
-    /// Ends the log, and writes it to `directory`.
-    pub(super) fn save(&self, directory: &RunDir) {
-        self.has_ended.store(true, Ordering::Relaxed);
-        // No verdict depends on a log.
-        let _ = std::mem::take(&mut *lock(&self.lines)).save(directory, &self.node.to_string());
+    /// Ends the log, and writes it to the run's directory.
+    pub(super) fn save(&self) {
+        self.is_saved.store(true, Ordering::Relaxed);
+        let lines = std::mem::take(&mut *lock(&self.lines));
+        // An error must not cost the run its verdict.
+        let _ = lines.save(&self.settings.directory, &self.node.to_string());
     }
 }
 

@@ -95,6 +95,7 @@ impl<E: Embedded> VirtualTime for TestedStore<E> {
         });
         finished.unwrap_or_else(|obstacle| match obstacle {
             Obstacle::Io(source) => Err(RunnerError::Save(source)),
+            Obstacle::Thread(_) => Err(RunnerError::NeedsRealTime(obstacle.to_string())),
             _ => {
                 let message = format!("the store cannot run in virtual time: {obstacle}");
                 Err(RunError::System(SystemError::Missing(message)).into())

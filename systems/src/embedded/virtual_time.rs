@@ -16,6 +16,7 @@ use rashomon_nemesis::Node;
 use tokio::runtime::Builder;
 
 use super::lock;
+use super::log::NodeLog;
 use super::runtime::NodeRuntime;
 
 /// The resolution of tokio's timers.
@@ -61,6 +62,7 @@ pub(super) fn paused_runtime(seed: u64) -> Builder {
 pub(super) struct Simulation {
     /// Each node's runtime, and the tick that its clock has reached.
     nodes: Mutex<Vec<(Weak<NodeRuntime>, u32)>>,
+    logs: Mutex<Vec<Weak<NodeLog>>>,
     ticks: AtomicU32,
     /// The time of the harness's clock before the first tick.
     epoch: OnceLock<Instant>,
@@ -72,7 +74,7 @@ pub(super) struct Simulation {
 
 impl Simulation {
     /// Runs the future that `start` returns on a new thread, beside the nodes that it adds. A thread
-    /// that is blocked is abandoned.
+    /// that is blocked is abandoned, and its nodes' logs are saved.
     pub(super) fn run<F: Future<Output: Send + 'static>>(
         seed: u64,
         pace: Pace,
@@ -94,6 +96,7 @@ impl Simulation {
             idle_seconds = if is_idle { idle_seconds + 1 } else { 0 };
             last_tick = tick;
             if idle_seconds == BLOCKED_SECONDS {
+                lock(&simulation.logs).iter().filter_map(Weak::upgrade).for_each(|log| log.save());
                 return Err(Obstacle::Blocked);
             }
         }
@@ -101,6 +104,7 @@ impl Simulation {
     }
 
     pub(super) fn add(&self, runtime: &Arc<NodeRuntime>) {
+        lock(&self.logs).push(Arc::downgrade(&runtime.context.machine.log));
         lock(&self.nodes).push((Arc::downgrade(runtime), 0));
     }
 
@@ -124,8 +128,9 @@ impl Simulation {
         let harness = paused_runtime(seed).build()?;
         self.epoch
             .get_or_init(|| harness.block_on(async { tokio::time::Instant::now().into_std() }));
-        // The set polls `run` only when that is woken, and not twice in every tick.
-        let mut run = FuturesUnordered::from_iter([run]);
+        // The set polls `run` only when that is woken, and not twice in every tick. Tokio would
+        // lose the wake-up of a future that exhausts its budget just as `block_on` returns.
+        let mut run = FuturesUnordered::from_iter([tokio::task::unconstrained(run)]);
         let mut run = pin!(run.select_next_some());
         while !self.is_over.load(Relaxed) {
             if let Ok(output) =

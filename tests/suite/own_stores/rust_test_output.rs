@@ -315,6 +315,13 @@ fn a_seed_that_passes_formats_no_routine_events() {
 }
 
 #[test]
+fn more_clients_than_a_task_has_budget_for_can_start() {
+    let dir = TestDir::new();
+    let options = format!("--concurrency 300 --out '{}'", dir.path().display());
+    short_test::<KEEPS_ITS_LEADER>().simulated().options(&options).run();
+}
+
+#[test]
 fn a_log_ends_at_its_size_limit() {
     let dir = TestDir::new();
     run(&dir, "floods", "--keep-valid", &[]);

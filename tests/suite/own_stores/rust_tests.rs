@@ -35,6 +35,8 @@ const PANICS_IN_MESSAGE: u8 = 14;
 const MEASURES_PAUSES: u8 = 15;
 /// Forgets in its first run, and cannot start in any other.
 const FORGETS_AND_STARTS_ONCE: u8 = 16;
+/// Is correct, but panics if a thread is a second late after a restart.
+const RESTARTS_WITH_THREAD: u8 = 17;
 
 /// A value with its version: a counter, and the seed and number of its writer's operation.
 type Versioned = ((u64, u64), Value);
@@ -143,6 +145,14 @@ impl<const FLAW: u8> Embedded for Register<FLAW> {
             {
                 return Err("the lock file is taken".into());
             }
+            RESTARTS_WITH_THREAD if is_restart => drop(tokio::spawn(async {
+                let (sender, receiver) = tokio::sync::oneshot::channel();
+                std::thread::spawn(move || {
+                    std::thread::sleep(Duration::from_millis(200));
+                    sender.send(())
+                });
+                tokio::time::timeout(Duration::from_secs(1), receiver).await.unwrap().unwrap();
+            })),
             CHECKS_ORDER | PANICS_IN_MESSAGE => {
                 drop(tokio::spawn(send_numbers::<FLAW>(setup.network(), setup.node)));
             }
@@ -185,6 +195,7 @@ impl<const FLAW: u8> Embedded for Register<FLAW> {
                 receiver.await.unwrap();
             }
             BLOCKS => {
+                tracing::warn!("about to block");
                 let (_sender, receiver) = mpsc::channel::<()>();
                 receiver.recv().unwrap();
             }
@@ -369,6 +380,18 @@ fn an_error_in_a_repetition_does_not_replace_a_proved_violation() {
 }
 
 #[test]
+fn a_panic_that_a_late_thread_causes_is_no_violation() {
+    // On a slow machine, the thread is in time.
+    let dir = TestDir::new();
+    let options = format!("{KILLS} --time-limit 3s --rate 1 --out '{}'", dir.path().display());
+    let test = simulated::<RESTARTS_WITH_THREAD>().options(&options.replace("--time-limit 2s", ""));
+    if let Err(panic) = catch_unwind(AssertUnwindSafe(|| test.run())) {
+        let message: &String = panic.downcast_ref().unwrap();
+        assert!(message.starts_with("UNKNOWN"), "{message}");
+    }
+}
+
+#[test]
 fn typed_settings_and_options_override_each_other_in_order() {
     let plan_of = |test: Test<Register<CORRECT>>| {
         let dir = TestDir::new();
@@ -531,7 +554,10 @@ fn a_failure_to_recover_counts_only_if_real_time_confirms_it() {
 fn a_store_that_cannot_be_simulated_gets_an_error() {
     assert_fails(simulated::<OPENS_SOCKET>(), "UNKNOWN", &["n1 opens a real socket"]);
     assert_fails(simulated::<WAITS_FOR_THREAD>(), "UNKNOWN", &["waits for a thread"]);
-    assert_fails(simulated::<BLOCKS>(), "UNKNOWN", &["has blocked"]);
+    let dir = TestDir::new();
+    let message = failure_in(simulated::<BLOCKS>(), dir.path());
+    assert!(message.starts_with("UNKNOWN") && message.contains("has blocked"), "{message}");
+    assert!(files_named("log", dir.path()).concat().contains("about to block"));
 }
 
 #[test]
