@@ -1,9 +1,9 @@
 //! Tests replicated stores the way Jepsen does: runs a cluster and its clients, injects faults,
 //! records the history of operations, and checks that history for consistency.
 //!
-//! This crate is the `rashomon` command, and [`Test`] with the [`prelude`] for tests in Rust. For those,
-//! `default-features = false` leaves out the database clients. The guide `docs/embedded.md` has a Cargo
-//! profile that compiles and runs them quickly.
+//! This crate is the `rashomon` command, and [`Test`] with the [`prelude`] for tests in Rust. If you need
+//! only those, `rashomon-campaign` has them and compiles faster. The guide `docs/embedded.md` shows that,
+//! with a Cargo profile.
 //!
 //! # Example
 //!
@@ -43,23 +43,22 @@
 //! time.
 
 // The modules other than `prelude` are internal. ARCHITECTURE.md describes them.
-mod campaign_runner;
 pub mod cli;
 pub mod compare;
 mod deprecated;
 pub mod doctor;
 pub mod exit;
 pub mod home;
-mod output;
 pub mod prelude;
-mod rust_test;
 #[cfg(feature = "schema")]
 pub mod schema;
+mod simulated_runs;
 pub mod zoo;
 
+use rashomon_campaign::{output, runner as campaign_runner};
+
 #[doc(inline)]
-pub use rashomon_systems::embedded::Network;
-pub use rust_test::Test;
+pub use rashomon_campaign::{Network, Test};
 
 #[doc(hidden)]
 #[allow(deprecated)]

@@ -8,21 +8,4 @@
 //! - To check a history file, use a [`Spec`].
 
 #[doc(no_inline)]
-pub use rashomon_checker::{
-    Options, Recorder, Report, SequentialModel, Spec, TypedHistory, VerdictKind,
-    consistency::Clocks, history::Value, verdict::guarantees::Guarantees,
-};
-#[doc(no_inline)]
-pub use rashomon_harness::{
-    operation::Operation, plan::Plan, retry::Attempt, run::Runner, run::run_dir::RunDir,
-    system::System,
-};
-#[doc(no_inline)]
-pub use rashomon_nemesis::{FaultPlan, Node, Schedule};
-#[doc(no_inline)]
-pub use rashomon_report::save;
-#[doc(no_inline)]
-pub use rashomon_systems::embedded::{Embedded, InProcess, Network, Setup, StartError};
-
-#[doc(no_inline)]
-pub use crate::Test;
+pub use rashomon_campaign::prelude::*;

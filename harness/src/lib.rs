@@ -28,19 +28,23 @@
 //! | [`operation`], [`workload`] | client operations, and their generators |
 //! | [`plan`] | the configuration of a run |
 //! | [`run`] | runs a plan on real processes |
+//! | [`embedded`] | stores that are Rust libraries |
 //! | [`judge`], [`results`] | the checked history, and the results |
 //!
 //! The other modules are internal, and hidden from this documentation.
 //!
 //! | module | purpose |
 //! |---|---|
+//! | `client` | connections, status queries and retries |
 //! | `live_run`, `run_files` | the driver of a run on real processes, and the files that it stores |
 //! | `search` | many runs: campaigns, hunts, comparisons, and the grouping of their violations |
 //! | `logs`, `text` | the nodes' log lines, and formatting |
 //! | `facts` | the facts that stored runs hold only as text |
 //! | `deprecated` | the names of earlier releases |
 
+pub mod client;
 pub mod deprecated;
+pub mod embedded;
 #[doc(hidden)]
 pub mod facts;
 pub mod judge;
@@ -71,6 +75,6 @@ pub use crate::deprecated::renamed::root::*;
 #[doc(hidden)]
 pub use self::{
     judge::cause, logs::fatal, plan::streams, run_files::format1, run_files::version,
-    search::campaign, search::comparison, search::hunt, search::triage, text::figures, text::shell,
-    text::text_file, workload::commands, workload::script,
+    search::campaign, search::comparison, search::hunt, search::pool, search::triage,
+    text::figures, text::shell, text::text_file, workload::commands, workload::script,
 };

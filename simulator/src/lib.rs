@@ -90,7 +90,6 @@ pub use self::{
     scenario::environment,
     search::checkpoints,
     search::hunt,
-    search::pool,
     search::replay,
     search::{campaign, shorten},
 };
@@ -192,3 +191,5 @@ impl Settings {
         command
     }
 }
+#[doc(hidden)]
+pub use rashomon_harness::pool;

@@ -87,7 +87,7 @@ pub(super) fn run(arguments: &CompareArguments) -> Exit {
     if let Some(exit) = enter_sandbox(&systems, needs_disks) {
         return exit;
     }
-    if schedule.is_some() && arguments.options.nemesis.iter().any(|kinds| kinds != "none") {
+    if schedule.is_some() && arguments.options.plan.nemesis.iter().any(|kinds| kinds != "none") {
         print_stderr!("warning: --nemesis does not apply to `compare` with a --schedule");
     }
     for store in stores {
@@ -159,7 +159,7 @@ fn resolve_arguments(arguments: &CompareArguments) -> Result<Resolved, Failure> 
         options.store = vec!["raft".into(), "eventual".into()];
     }
     let stores = options.stores()?;
-    let nodes = options.nodes.unwrap_or_else(|| common_size(&stores));
+    let nodes = options.plan.nodes.unwrap_or_else(|| common_size(&stores));
     let (mut candidates, mut capabilities): (Vec<Candidate>, Vec<_>) = Default::default();
     for selected in &stores {
         let name = selected.to_string();
@@ -173,17 +173,17 @@ fn resolve_arguments(arguments: &CompareArguments) -> Result<Resolved, Failure> 
         capabilities.push(store);
     }
     Capabilities::check_together(&capabilities)?;
-    let workload = common_workload(options.workload.first(), &stores, &candidates)?;
-    let schedule = options.schedule.take().map(|steps| steps.for_all_stores()).transpose()?;
+    let workload = common_workload(options.plan.workload.first(), &stores, &candidates)?;
+    let schedule = options.plan.schedule.take().map(|steps| steps.for_all_stores()).transpose()?;
     let has_contention = schedule.is_none() && workload.is_default();
-    options.workload.resize(1, workload.name.to_owned());
-    let time = *options.time_limit.get_or_insert(DEFAULT_TIME_LIMIT);
+    options.plan.workload.resize(1, workload.name.to_owned());
+    let time = *options.plan.time_limit.get_or_insert(DEFAULT_TIME_LIMIT);
     let request = options.request(&stores[0])?;
     if !(Duration::from_secs(1)..=Duration::from_secs(3600)).contains(&time) {
         return Err("--time-limit must be between 1s and 1h".into());
     }
     let runs =
-        options.seeds.as_ref().map_or(arguments.runs, |seeds| seeds.end() - seeds.start() + 1);
+        options.plan.seeds.as_ref().map_or(arguments.runs, |seeds| seeds.end() - seeds.start() + 1);
     if !(1..=100_000).contains(&runs) {
         return Err("--runs or --seeds must give from 1 to 100000 runs".into());
     }
@@ -234,7 +234,7 @@ fn resolve_arguments(arguments: &CompareArguments) -> Result<Resolved, Failure> 
         operation_timeout_ms: request
             .operation_timeout
             .map_or(Ok(longest), plan::checked_timeout_ms)?,
-        seed: options.seed_range().map_or_else(random_seed, |seeds| *seeds.start()),
+        seed: options.plan.seed_range().map_or_else(random_seed, |seeds| *seeds.start()),
         runs,
     };
     Ok(Resolved { shared, stores, candidates, capabilities, schedule, has_contention })
@@ -311,7 +311,7 @@ fn run_on_real_processes(
                 let directory = RunDir::open(place.join(name.clone() + suffix));
                 let runner = Runner::new(&*store.0, &plan)
                     .stop_on(stop.clone())
-                    .recovery_timeout(options.recovery.timeout)
+                    .recovery_timeout(options.plan.recovery.timeout)
                     .with_probe(suffix.is_empty())
                     .waive(capabilities.comparison_waiver(&plan));
                 let load = if suffix.is_empty() { "" } else { " under contention" };
@@ -361,9 +361,9 @@ fn reproduce_command(options: &RunOptions, resolved: &Resolved) -> String {
     words.push(format!("--time-limit {time_limit_s}s --runs {runs} --seed {seed}"));
     words.extend(shared.roam.then(|| "--roam".into()));
     for (flag, time) in [
-        ("--operation-timeout", options.operation_timeout),
-        ("--recovery-timeout", options.recovery.timeout),
-        ("--nemesis-interval", options.nemesis_interval),
+        ("--operation-timeout", options.plan.operation_timeout),
+        ("--recovery-timeout", options.plan.recovery.timeout),
+        ("--nemesis-interval", options.plan.nemesis_interval),
     ] {
         words.extend(time.map(|time| format!("{flag} {}s", time.as_secs_f64())));
     }

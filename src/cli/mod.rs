@@ -20,7 +20,7 @@ macro_rules! status {
 }
 
 mod again;
-pub(crate) mod campaign;
+mod campaign;
 mod check;
 mod cluster;
 mod compare;
@@ -57,7 +57,7 @@ use crate::exit::Exit;
 use crate::output::OutputKind;
 use run_options::scope;
 
-pub use crate::rust_test::Test;
+pub use rashomon_campaign::Test;
 pub use sim::seeds;
 
 /// The version and the commit, from `build.rs`.
@@ -330,7 +330,7 @@ fn print_parse_error(error: &clap::Error) {
 }
 
 /// Returns the characters to write for `text`. Secrets are hidden, and a string is escaped.
-pub(crate) fn for_display(text: impl Into<Styled>) -> String {
+fn for_display(text: impl Into<Styled>) -> String {
     redact(&text.into().into_ansi())
 }
 

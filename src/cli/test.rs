@@ -63,7 +63,7 @@ pub(super) fn run(arguments: &TestArguments) -> Exit {
         return exit;
     }
     notes.iter().for_each(|note| print_stderr!("note: {note}"));
-    let timeout = options.recovery.timeout;
+    let timeout = options.plan.recovery.timeout;
     let exit = match options.sim {
         true => simulate(&plan, output),
         false => execute_plan(&*store.0, &plan, output, |runner| runner.recovery_timeout(timeout)),

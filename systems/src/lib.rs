@@ -18,7 +18,7 @@
 //! | [`builtin`] | the built-in stores as processes, and their reqwest client |
 //! | `databases` | one adapter for each database |
 //! | `store_file` | stores that a TOML or Compose file describes |
-//! | [`embedded`], `maelstrom` | stores that are Rust libraries, and Maelstrom's nodes |
+//! | `maelstrom` | Maelstrom's nodes |
 //! | `client`, `cluster`, `programs` | what these share: connections, starting and watching nodes, and the user's programs |
 //! | `deprecated` | the names of earlier releases |
 
@@ -30,7 +30,6 @@ mod client;
 mod cluster;
 mod databases;
 mod deprecated;
-pub mod embedded;
 pub mod maelstrom;
 mod programs;
 mod store_file;
@@ -41,6 +40,8 @@ use rashomon_harness::system::System;
 
 #[doc(hidden)]
 pub use crate::deprecated::root::*;
+#[doc(no_inline)]
+pub use rashomon_harness::embedded;
 #[cfg(feature = "schema")]
 pub use store_file::format::schema::store_file_schema;
 

@@ -7,4 +7,6 @@ pub mod comparison;
 #[doc(hidden)]
 pub mod hunt;
 #[doc(hidden)]
+pub mod pool;
+#[doc(hidden)]
 pub mod triage;

@@ -13,12 +13,12 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use serde::{Deserialize, Serialize};
 
 use super::checkpoints::Times;
-use super::pool;
 use crate::system::{Simulated, Stores};
 use crate::verdict::{CheckedRun, SeedError, run_system_seed};
 use crate::{FaultStats, RecordOptions, Settings, Traffic};
 use rashomon_harness::campaign::{Cell, Record, Signature, Survey};
 use rashomon_harness::guarantees::{self, Row};
+use rashomon_harness::pool;
 use rashomon_harness::results::VerdictKind;
 use rashomon_harness::run::fault_log::CRASH;
 use rashomon_harness::triage::Line;

@@ -9,8 +9,6 @@ pub mod explore;
 #[doc(hidden)]
 pub mod hunt;
 #[doc(hidden)]
-pub mod pool;
-#[doc(hidden)]
 pub mod replay;
 #[doc(hidden)]
 pub mod shorten;

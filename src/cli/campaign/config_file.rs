@@ -12,14 +12,6 @@ use toml::de::{DeTable, DeValue};
 use super::Failure;
 use crate::cli::{definition, first_line};
 
-/// Groups of options, each of which replaces the others of its group when it is on the command line.
-const ALTERNATIVES: [&[&str]; 5] = [
-    &["nemesis", "schedule"],
-    &["workload", "commands", "command"],
-    &["seed", "seeds"],
-    &["json", "markdown"],
-    &["verbose", "quiet"],
-];
 /// The options that select runs. Without one, an empty file is probably a mistake.
 const SELECTING: [&str; 9] =
     ["sim", "seeds", "schedule", "store", "bug", "workload", "nemesis", "commands", "command"];
@@ -32,7 +24,7 @@ pub(in crate::cli) fn add_options(
 ) -> Result<(), Failure> {
     let is_given = |id: &&str| given.iter().any(|option| option.get_id() == id);
     let given: Vec<&str> = given.iter().map(|option| option.get_id().as_str()).collect();
-    let is_overridden = |id: &str| is_overridden(id, &given);
+    let is_overridden = |id: &str| rashomon_campaign::options::is_overridden(id, &given);
     let name = file.display();
     if file.is_dir() {
         return Err(format!(
@@ -88,14 +80,6 @@ pub(in crate::cli) fn add_options(
     }
     line.splice(end..end, words);
     Ok(())
-}
-
-/// Returns whether the option `id` gives way to one of those that are `given` later.
-pub(super) fn is_overridden(id: &str, given: &[&str]) -> bool {
-    let is_given = |id: &&str| given.contains(id);
-    let mut groups = ALTERNATIVES.iter().filter(|group| group.contains(&id));
-    let is_for_random_faults = id == "nemesis_interval" && is_given(&"schedule");
-    is_given(&id) || is_for_random_faults || groups.any(|group| group.iter().any(is_given))
 }
 
 /// Returns the words of `command`, unless it is blank or is neither a string nor a list of strings.
@@ -154,12 +138,12 @@ mod tests {
         let text = "sim = true\nstore = [\"raft\", \"eventual:r=2,w=2\"]\nworkload = \"set,register\"\n\
                     nemesis = [\"all\", \"partition,kill\"]\nseeds = \"1..50\"\nrate = 50\ntime-limit = \"8s\"\n";
         let arguments = parse_file_text(text).expect("a valid campaign file").options;
-        assert!(arguments.sim && arguments.rate == Some(50.0));
+        assert!(arguments.sim && arguments.plan.rate == Some(50.0));
         assert_eq!(arguments.store, ["raft", "eventual:r=2,w=2"]);
-        assert_eq!(arguments.workload, ["set", "register"]);
-        assert_eq!(arguments.nemesis, ["all", "partition,kill"]);
+        assert_eq!(arguments.plan.workload, ["set", "register"]);
+        assert_eq!(arguments.plan.nemesis, ["all", "partition,kill"]);
         let merged = parse_with_file(text, "--seeds 7..7 --store paxos").unwrap().options;
-        assert_eq!((merged.seeds, merged.store), (Some(7..=7), vec!["paxos".to_owned()]));
+        assert_eq!((merged.plan.seeds, merged.store), (Some(7..=7), vec!["paxos".to_owned()]));
     }
 
     #[test]

@@ -8,6 +8,7 @@ use tokio::sync::watch;
 use crate::campaign_runner::{Environment, Observer};
 use crate::cli::shared::signals::Signals;
 use crate::exit::Exit;
+use crate::simulated_runs::simulate_plan;
 
 /// A runtime whose runs stop at the first signal.
 pub(in crate::cli) struct InterruptibleRuntime {
@@ -26,7 +27,12 @@ impl InterruptibleRuntime {
 
     /// Returns the environment of an executor that reports to `observer`.
     pub(in crate::cli) fn environment<'a>(&'a self, observer: &'a dyn Observer) -> Environment<'a> {
-        Environment { runtime: &self.runtime, stop: self.stop.clone(), observer }
+        Environment {
+            runtime: &self.runtime,
+            stop: self.stop.clone(),
+            observer,
+            simulate_plan: Some(simulate_plan),
+        }
     }
 
     /// Returns the exit code of the signal that stopped the runs, if any.

@@ -4,18 +4,18 @@ use std::path::Path;
 
 use rashomon_harness::campaign::{Cell, Loaded, Part};
 use rashomon_harness::plan::{Nemesis, Plan};
-use rashomon_harness::workload;
 use rashomon_nemesis::FaultPlan;
 use rashomon_simulator::WALK;
 
 use super::{CampaignArguments, Failure};
 use crate::campaign_runner::jobs::{
     ALL_FAULTS, Job, JobKind, NO_FAULTS, Rejected, SCHEDULE, build_live_run_plan,
-    has_all_faults_by_default, is_walk, needs_disks, skip_rejected,
+    has_all_faults_by_default, name_of_faults, needs_disks, skip_rejected,
 };
 use crate::cli::run_options::RunOptions;
 use crate::cli::shared::system::{self, SelectedStore};
 use crate::exit::Exit;
+use crate::simulated_runs::Simulated;
 
 /// Re-executes the command in a sandbox if the nodes of any of `jobs` need network namespaces, and
 /// returns its exit code. Returns `None` if this process should run the jobs.
@@ -40,34 +40,18 @@ pub(super) fn expand_jobs(
 ) -> Result<(Vec<Job>, Vec<String>), Failure> {
     let mut options = arguments.options.clone();
     options.split_stores();
-    options.workload = rejoin_workload_options(&options.workload);
-    if options.seed > Some(u64::MAX / 2) {
-        return Err(format!("--seed: a campaign's seeds are at most {}", u64::MAX / 2).into());
-    }
-    let is_all = options.workload.iter().any(|name| name == "all");
+    options.plan.workload = options.plan.named_workloads();
+    let is_all = options.plan.has_all_workloads();
     let workloads = |store: &SelectedStore| {
-        let own = store.0.own_workloads();
-        let built_in = workload::ALL
-            .iter()
-            .map(|it| it.name)
-            .filter(|name| own.iter().all(|it| it.name != *name));
-        let supported = || {
-            let (_, profile) = store.nodes_and_profile(options.nodes).ok()?;
-            profile.workload(None).ok()
-        };
-        let default = own.first().copied().or_else(supported).unwrap_or_default();
         Ok::<Vec<String>, Failure>(if options.commands.is_given() {
             options.workloads(&*store.0)?.iter().map(ToString::to_string).collect()
-        } else if is_all {
-            own.iter().map(|it| it.name).chain(built_in).map(str::to_owned).collect()
-        } else if options.workload.is_empty() {
-            vec![default.name.to_owned()]
         } else {
-            options.workload.clone()
+            options.plan.campaign_workloads(&*store.0)
         })
     };
     let (mut jobs, mut rejected, mut notes) = (Vec::new(), Vec::new(), Vec::new());
-    let mut nemeses: Vec<_> = options.nemesis.iter().map(|kinds| Some(kinds.as_str())).collect();
+    let mut nemeses: Vec<_> =
+        options.plan.nemesis.iter().map(|kinds| Some(kinds.as_str())).collect();
     nemeses.resize(nemeses.len().max(1), None);
     let mut simulated = |given: Option<_>| {
         options.search_faults(given.unwrap_or_else(|| default_faults(arguments, &mut notes)), false)
@@ -78,13 +62,11 @@ pub(super) fn expand_jobs(
     for (store, bug) in pair_stores_with_bugs(stores, &options.bug, &mut notes)? {
         for workload in &workloads(&store)? {
             for &(given, simulated) in &faults {
-                let options = RunOptions {
-                    bug: bug.iter().cloned().collect(),
-                    workload: vec![workload.clone()],
-                    nemesis: given.into_iter().map(str::to_owned).collect(),
-                    commands: Default::default(),
-                    ..options.clone()
-                };
+                let mut options = options.clone();
+                options.bug = bug.iter().cloned().collect();
+                options.plan.workload = vec![workload.clone()];
+                options.plan.nemesis = given.into_iter().map(str::to_owned).collect();
+                options.commands = Default::default();
                 let workload = workload.clone();
                 match build_job(arguments, &options, &store, simulated) {
                     Ok(job) => jobs.push(job),
@@ -101,10 +83,10 @@ pub(super) fn expand_jobs(
 
 /// Returns the faults of a simulated campaign without `--nemesis`. A stored campaign keeps its faults.
 fn default_faults(arguments: &CampaignArguments, notes: &mut Vec<String>) -> &'static str {
-    if arguments.options.nemesis_interval.is_some() {
+    if arguments.options.plan.nemesis_interval.is_some() {
         return ALL_FAULTS;
     }
-    let has_schedule = arguments.options.schedule.is_some();
+    let has_schedule = arguments.options.plan.schedule.is_some();
     let has_all_faults = |directory: &&Path| has_all_faults_by_default(directory, has_schedule);
     if let Some(out) = arguments.out.as_deref().filter(has_all_faults) {
         notes.push(format!(
@@ -136,7 +118,7 @@ fn build_job(
         let name = Some(store.to_string()).filter(|name| name.contains(':'));
         let store = name.map_or(Ok(store.clone()), |name| name.parse())?;
         let settings = options.search(&store, faults)?;
-        (settings.command(0), faults.to_owned(), JobKind::Sim(Box::new(settings)))
+        (settings.command(0), faults.to_owned(), JobKind::Sim(Box::new(Simulated(settings))))
     } else {
         let request = options.request(store)?;
         let plan = build_live_run_plan(&*store.0, &request, 0)?;
@@ -144,22 +126,18 @@ fn build_job(
             let faults = FaultPlan::Given(schedule.clone());
             numbered_command = Some(Plan { faults, ..plan.clone() }.command());
         }
-        let kinds = if is_walk(&*store.0, &request) {
-            WALK.to_owned()
-        } else {
-            plan.faults.kinds().to_string()
-        };
+        let kinds = name_of_faults(&*store.0, &request, &plan);
         let work = JobKind::Live(store.0.clone(), Box::new(request));
         (plan.command(), kinds, work)
     };
-    let faults = match (&options.schedule, options.nemesis.first()) {
+    let faults = match (&options.plan.schedule, options.plan.nemesis.first()) {
         (None, given) => given.cloned().unwrap_or(default),
         // Stored campaigns have this name for a schedule with all other faults.
-        (Some(_), _) if arguments.options.nemesis == [ALL_FAULTS] => SCHEDULE.to_owned(),
+        (Some(_), _) if arguments.options.plan.nemesis == [ALL_FAULTS] => SCHEDULE.to_owned(),
         (Some(_), Some(kinds)) if kinds != NO_FAULTS => format!("{SCHEDULE},{kinds}"),
         (Some(_), _) => SCHEDULE.to_owned(),
     };
-    let (bug, workload) = (options.bug.first().cloned(), options.workload.concat());
+    let (bug, workload) = (options.bug.first().cloned(), options.plan.workload.concat());
     let cell = Cell { store: store.to_string(), bug, workload, faults };
     // Plans must be equal to be resumed or merged, and stored ones may have numbers for named nodes.
     // A shard cannot see the other shards' plans, so it always has numbers.
@@ -201,25 +179,6 @@ fn pair_stores_with_bugs(
         systems[0].0.check_bug(Some(bug))?;
     }
     Ok(systems)
-}
-
-/// Rejoins each workload with its comma-separated options, which the argument parser split into
-/// separate items.
-fn rejoin_workload_options(parts: &[String]) -> Vec<String> {
-    let mut workloads: Vec<String> = Vec::new();
-    for part in parts {
-        match workloads.last_mut() {
-            // A command may contain anything.
-            Some(last)
-                if last.starts_with("commands:") && !part.starts_with("commands:")
-                    || part.contains('=') && !part.contains(':') =>
-            {
-                *last += &format!(",{part}");
-            }
-            _ => workloads.push(part.clone()),
-        }
-    }
-    workloads
 }
 
 #[cfg(test)]

@@ -3,10 +3,9 @@
 pub(super) mod config_file;
 pub(super) mod interrupts;
 mod jobs;
-pub(crate) mod output;
-pub(crate) mod pages;
+pub(super) mod output;
+pub(super) mod pages;
 mod progress;
-pub(crate) mod test_options;
 
 use std::fs;
 use std::num::NonZeroU16;
@@ -14,8 +13,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use clap::Args;
-use rashomon_harness::campaign::{Ending, Loaded, LogError, Plan, Shard, Triaged};
-use rashomon_harness::comparison::plan::Mode;
+use rashomon_harness::campaign::{Ending, Loaded, LogError, Shard, Triaged};
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::shell::quote;
 use rashomon_harness::triage::{KnownIssues, Line};
@@ -29,8 +27,7 @@ use super::setup::heal;
 use super::shared::known::KnownOption;
 use super::{fail, look, print, print_error, print_json};
 pub(super) use crate::campaign_runner::Failure;
-use crate::campaign_runner::jobs::{Job, fit_to_stores};
-use crate::campaign_runner::{Campaign, CampaignLimits, CampaignResult, CampaignSettings, Stored};
+use crate::campaign_runner::{Campaign, CampaignResult, CampaignSettings, Stored};
 use crate::exit::Exit;
 use crate::output::OutputKind;
 use interrupts::InterruptibleRuntime;
@@ -107,42 +104,23 @@ pub(super) struct SummaryOptions {
 }
 
 impl CampaignArguments {
-    fn mode(&self) -> Mode {
-        if self.options.sim { Mode::Sim } else { Mode::Live }
-    }
-
     /// Returns the campaign's settings, and notes on how they differ from what the user may expect.
     fn settings(&self) -> Result<(CampaignSettings, Vec<String>), Failure> {
+        let seeds = self.options.plan.campaign_seeds()?;
         let (jobs, mut notes) = expand_jobs(self)?;
-        let mut concurrent = self.jobs;
-        notes.extend(fit_to_stores(&jobs, &mut concurrent)?);
-        let default = match jobs.iter().any(Job::has_virtual_time) {
-            true => CampaignLimits::for_virtual_time(),
-            false => CampaignLimits::for_campaign(self.mode()),
-        };
-        let limits = CampaignLimits {
-            jobs: concurrent.map_or(default.jobs, |jobs| jobs.get().into()),
-            until_violation: self.until_violation,
-            tries: self.retries.map_or(default.tries, |retries| u32::from(retries) + 1),
-            keep_valid: self.keep_valid,
-            recovery_timeout: self.options.recovery.timeout,
-            ..default
-        };
-        let shard = self.shard.unwrap_or(Shard::WHOLE);
-        let plan = campaign_plan(self, &jobs, shard);
-        let known = self.summary_options.known.issues();
-        Ok((
-            CampaignSettings {
-                jobs,
-                plan,
-                shard,
-                limits,
-                time_budget: self.time_budget,
-                known,
-                short_command: None,
-            },
-            notes,
-        ))
+        let (mut settings, of_stores) = CampaignSettings::new(jobs, seeds, self.jobs)?;
+        notes.extend(of_stores);
+        settings.shard = self.shard.unwrap_or(Shard::WHOLE);
+        settings.plan.shards = settings.shard.count;
+        settings.plan.repeat = self.repeat.map_or(1, |times| times.get().into());
+        settings.time_budget = self.time_budget;
+        settings.known = self.summary_options.known.issues();
+        let limits = &mut settings.limits;
+        limits.until_violation = self.until_violation;
+        limits.tries = self.retries.map_or(limits.tries, |retries| u32::from(retries) + 1);
+        limits.keep_valid = self.keep_valid;
+        limits.recovery_timeout = self.options.plan.recovery.timeout;
+        Ok((settings, notes))
     }
 }
 
@@ -192,7 +170,7 @@ pub(super) fn prepare_output_directory(
 
 /// Writes `runs` as JUnit XML to `path`, if given. Together they have this `verdict`, for the
 /// reason `why`. Returns [`Exit::Valid`] unless writing fails.
-pub(crate) fn write_junit(path: Option<&Path>, runs: &[&Line], verdict: Ending, why: &str) -> Exit {
+pub(super) fn write_junit(path: Option<&Path>, runs: &[&Line], verdict: Ending, why: &str) -> Exit {
     let Some(path) = path else { return Exit::Valid };
     if let Some(refusal) = OutputKind::Junit.overwrite_error(path) {
         print_stderr!("error: {refusal}");
@@ -283,19 +261,6 @@ pub(super) struct Place<'a> {
     pub(super) has_all_runs: bool,
     /// The page, if one was written.
     pub(super) page: Option<PathBuf>,
-}
-
-fn campaign_plan(arguments: &CampaignArguments, jobs: &[Job], shard: Shard) -> Plan {
-    let seeds = arguments.options.seed_range().unwrap_or(1..=10);
-    Plan {
-        schema: Plan::SCHEMA,
-        manner: arguments.mode(),
-        parts: jobs.iter().map(|job| job.part.clone()).collect(),
-        first: *seeds.start(),
-        last: *seeds.end(),
-        repeat: arguments.repeat.map_or(1, |times| times.get().into()),
-        shards: shard.count,
-    }
 }
 
 impl SummaryOptions {

@@ -2,20 +2,17 @@
 
 use std::path::Path;
 
-use rashomon_harness::campaign::{ENTRIES_FILE, update_entries_file};
 use rashomon_report::summary::SummaryView;
 
+use crate::campaign_runner;
 use crate::cli::shared::known::KnownOption;
 use crate::cli::{look, plain_look, print, write_stderr};
 
 /// Writes the entries of `view` to `directory`, and records in `view` where they are. A failure is
 /// only a warning, because `merge` must work on a read-only directory.
-pub(crate) fn save_entries(view: &mut SummaryView, directory: &Path, known: &KnownOption) {
-    let entries = Vec::from_iter(view.kinds.iter().map(|kind| &*kind.known_issue));
-    let path = directory.join(ENTRIES_FILE);
-    match update_entries_file(&path, &entries, known.path()) {
-        Ok(has_entries) => view.known_issues_path = has_entries.then_some(path),
-        Err(error) => print_stderr!("warning: cannot update {}: {error}", path.display()),
+pub(in crate::cli) fn save_entries(view: &mut SummaryView, directory: &Path, known: &KnownOption) {
+    if let Err(error) = campaign_runner::save_entries(view, directory, known.path()) {
+        print_stderr!("warning: {error}");
     }
 }
 

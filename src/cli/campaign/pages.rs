@@ -14,7 +14,7 @@ pub(in crate::cli) fn last_stage(is_interrupted: bool) -> Stage {
 }
 
 /// Writes the page of the campaign `stored`, and returns its path.
-pub(crate) fn write_index(
+pub(in crate::cli) fn write_index(
     directory: &Path,
     summary: &Triaged,
     baseline: Option<&Triaged>,

@@ -20,7 +20,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::timeout;
 
 use super::shared::signals::next_signal;
-use super::shared::system::{self, SelectedStore};
+use super::shared::system::SelectedStore;
 use super::{fail, print};
 use crate::exit::Exit;
 
@@ -46,7 +46,7 @@ struct UpArguments {
     #[arg(long, default_value = "raft")]
     store: Store,
     /// Number of nodes. Default: depends on the store
-    #[arg(long, value_name = "N", value_parser = system::parse_node_count)]
+    #[arg(long, value_name = "N", value_parser = rashomon_campaign::options::parse_node_count)]
     nodes: Option<u16>,
     /// Bug to plant in the store, such as stale-read. See `rashomon list bugs`
     #[arg(long, value_name = "NAME")]

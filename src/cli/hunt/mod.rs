@@ -82,8 +82,8 @@ const USUAL_NODES: u16 = 5;
 
 pub(super) fn run(arguments: &HuntArguments) -> Exit {
     let resolved = search_space(arguments).and_then(|(store, stores, space)| {
-        let limit =
-            Capabilities::of(stores.own(), arguments.options.nodes)?.job_limit(arguments.jobs)?;
+        let limit = Capabilities::of(stores.own(), arguments.options.plan.nodes)?
+            .job_limit(arguments.jobs)?;
         Ok((store, stores, space, limit))
     });
     let (store, stores, space, limit) = match resolved {
@@ -139,6 +139,7 @@ fn hunt_plan(
     // Shards cannot agree on a random seed.
     let unstated = || if arguments.shard.is_some() { 1 } else { rand::random_range(2..1_000_000) };
     let seed = options
+        .plan
         .seed
         .map(|seed| seed as u32)
         .or(earlier.and_then(hunt::seed_of))
@@ -150,15 +151,15 @@ fn hunt_plan(
         arguments.shard.unwrap_or(Shard::WHOLE),
     );
     let command = &mut plan.parts[0].command;
-    command.extend(options.nodes.map(|nodes| format!(" --nodes {nodes}")));
+    command.extend(options.plan.nodes.map(|nodes| format!(" --nodes {nodes}")));
     let names = match workloads.iter().any(|it| it.commands().is_some()) {
         true => workloads.iter().map(WorkloadName::to_string).collect(),
-        false => options.workload.clone(),
+        false => options.plan.workload.clone(),
     };
     command.extend(names.iter().map(|name| format!(" --workload {}", quote(name))));
-    let kinds = options.nemesis.iter().flat_map(|kinds| kinds.parse::<FaultKinds>());
+    let kinds = options.plan.nemesis.iter().flat_map(|kinds| kinds.parse::<FaultKinds>());
     command.extend(kinds.map(|kinds| format!(" --nemesis {kinds}")));
-    let timeout = options.operation_timeout;
+    let timeout = options.plan.operation_timeout;
     command.extend(timeout.map(|it| format!(" --operation-timeout {}ms", it.as_millis())));
     if options.sim {
         *command += " --sim";
@@ -195,13 +196,13 @@ fn run_hunt(arguments: &HuntArguments, stores: Stores, space: Space) -> Result<E
     let cpus = thread::available_parallelism().map_or(1, usize::from);
     let requested =
         arguments.jobs.map(|jobs| usize::from(jobs.get())).or(is_simulated.then_some(1));
-    let nodes = options.nodes.unwrap_or(USUAL_NODES);
+    let nodes = options.plan.nodes.unwrap_or(USUAL_NODES);
     let clients = Request::default().concurrency;
     let max_jobs = jobs_within_file_limit(nodes, clients).min(MAX_DEFAULT_JOBS);
     let base_jobs = requested.unwrap_or(cpus.min(max_jobs));
     // Allow more jobs than CPUs, because runs are idle while they wait for elections.
     let jobs = requested.unwrap_or((4 * cpus).min(max_jobs));
-    let limits = CampaignLimits::for_hunt(jobs, options.recovery.timeout);
+    let limits = CampaignLimits::for_hunt(jobs, options.plan.recovery.timeout);
     status!(
         "searching {} for bugs for {}{} with seed {}; results go to {}",
         plan.parts[0].cell.system(),

@@ -1,13 +1,11 @@
 //! Turns the options of a run into stores and requests, whether the run is live or simulated.
 
-use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use rashomon_harness::guarantees::Guarantees;
 use rashomon_harness::plan::{Nemesis, Request};
 use rashomon_harness::system::System;
 use rashomon_harness::workload::WorkloadName;
-use rashomon_simulator::WALK;
 use rashomon_stores::catalogue::Store;
 use rashomon_systems::NO_NODES;
 use rashomon_systems::builtin::parse_store;
@@ -41,12 +39,10 @@ impl RunOptions {
     pub(in crate::cli) fn stores(&self) -> Result<Vec<SelectedStore>, Failure> {
         let default = [if self.commands.has_commands() { NO_NODES } else { "raft" }.to_owned()];
         let names = if self.store.is_empty() { &default[..] } else { &self.store };
-        let stores: Vec<_> = match &self.own_store {
-            Some(store) => vec![store.clone()],
-            None => names.iter().map(|name| self.store(name)).collect::<Result<_, _>>()?,
-        };
-        for (index, Expectation { store: name, .. }) in self.expect.iter().enumerate() {
-            let is_repeated = self.expect[..index].iter().any(|earlier| earlier.store == *name);
+        let stores: Vec<_> = names.iter().map(|name| self.store(name)).collect::<Result<_, _>>()?;
+        for (index, Expectation { store: name, .. }) in self.plan.expect.iter().enumerate() {
+            let is_repeated =
+                self.plan.expect[..index].iter().any(|earlier| earlier.store == *name);
             match name {
                 None if is_repeated => {
                     Err("--expect is given twice; separate guarantees by commas")?;
@@ -68,7 +64,7 @@ impl RunOptions {
     fn is_named(&self, store: &SelectedStore, name: &str) -> bool {
         let with_options =
             || self.store(name).is_ok_and(|named| named.to_string() == store.to_string());
-        store.to_string() == name || self.clocks.is_some() && with_options()
+        store.to_string() == name || self.plan.clocks.is_some() && with_options()
     }
 
     /// Returns the store called `name`, with the options that are shorthand for its settings.
@@ -102,14 +98,9 @@ impl RunOptions {
         let is_own = |expectation: &&Expectation| {
             expectation.store.as_ref().is_some_and(|name| self.is_named(store, name))
         };
-        let for_all = self.expect.iter().find(|expectation| expectation.store.is_none());
-        let expectation = self.expect.iter().find(is_own).or(for_all);
-        self.with_clocks(store, expectation.map(|expectation| &expectation.guarantees))
-    }
-
-    /// Returns the seeds that `--seed` or `--seeds` gives.
-    pub(in crate::cli) fn seed_range(&self) -> Option<RangeInclusive<u64>> {
-        self.seed.map(|seed| seed..=seed).or(self.seeds.clone())
+        let for_all = self.plan.expect.iter().find(|expectation| expectation.store.is_none());
+        let expectation = self.plan.expect.iter().find(is_own).or(for_all);
+        self.plan.with_clocks(&*store.0, expectation.map(|expectation| &expectation.guarantees))
     }
 
     /// Returns the workloads that the options select for `store`, if any.
@@ -117,7 +108,7 @@ impl RunOptions {
         &self,
         store: &dyn System,
     ) -> Result<Vec<WorkloadName>, Failure> {
-        let workloads = self.commands.workloads(store, &self.workload)?;
+        let workloads = self.commands.workloads(store, &self.plan.workload)?;
         if self.sim && workloads.iter().any(|workload| workload.commands().is_some()) {
             return Err(
                 "--sim cannot run commands, which need real processes; leave out --sim".into()
@@ -128,37 +119,16 @@ impl RunOptions {
 
     /// Returns the run that the options ask of `store`.
     pub(in crate::cli) fn request(&self, store: &SelectedStore) -> Result<Request, Failure> {
-        let mut request = Request::default();
-        request.nodes = self.nodes;
+        store.check_bug(self.bug.first().map(String::as_str))?;
+        let expect = self.expectation(store)?;
+        let workload = self.workloads(&*store.0)?.first().copied();
+        let mut request = self.plan.request(&*store.0, expect, workload)?;
         request.bug = self.bug.first().cloned();
-        store.check_bug(request.bug.as_deref())?;
-        request.expect = self.expectation(store)?;
-        request.workload = self.workloads(&*store.0)?.first().copied();
-        request.concurrency = self.concurrency.unwrap_or(request.default_concurrency(&*store.0));
-        request.rate = self.rate.unwrap_or(request.rate);
-        request.time_limit = self.time_limit.unwrap_or(request.time_limit);
-        request.roam = self.roam;
-        request.seed = self.seed;
-        request.nemesis = self.faults(store)?;
-        request.nemesis_interval = self.nemesis_interval;
-        request.client_links = self.client_links;
-        request.operation_timeout = self.operation_timeout;
         request.memory_limit_mib = self.memory_limit;
         if self.sim {
             check_simulated(&request)?;
         }
         Ok(request)
-    }
-
-    fn faults(&self, store: &SelectedStore) -> Result<Option<Nemesis>, Failure> {
-        match (&self.schedule, self.nemesis.first().map(String::as_str)) {
-            (None, Some(WALK)) if store.0.has_virtual_time() => Ok(None),
-            (None, kinds) => {
-                Ok(kinds.map(str::parse).transpose().map_err(|why| format!("--nemesis: {why}"))?)
-            }
-            (Some(steps), None | Some("none")) => Ok(Some(Nemesis::Schedule(steps.for_store(store)?))),
-            _ => Err("--nemesis adds faults to a --schedule only in `sim`, `shrink` and `campaign --sim`; remove one".into()),
-        }
     }
 }
 

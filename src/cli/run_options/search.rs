@@ -21,14 +21,16 @@ impl RunOptions {
             if faults == "guided" { "all" } else { faults.trim_start_matches("guided:") };
         if is_guided || kinds != faults {
             // Swarm testing chooses among all kinds, and generates its own schedule.
-            if self.schedule.is_none() && kinds.parse() == Ok(FaultKinds(FaultKind::ALL.into())) {
+            if self.plan.schedule.is_none()
+                && kinds.parse() == Ok(FaultKinds(FaultKind::ALL.into()))
+            {
                 kinds = "swarm";
             }
             print_stderr!(
                 "note: the coverage-guided search has been removed; using --nemesis {kinds} instead, and ignoring any --corpus or --luck"
             );
         }
-        if self.schedule.is_some()
+        if self.plan.schedule.is_some()
             && kinds.parse().is_ok_and(|kinds: FaultKinds| !kinds.0.is_empty())
         {
             status!(
@@ -44,11 +46,12 @@ impl RunOptions {
         store: &SelectedStore,
         faults: &str,
     ) -> Result<Settings, Failure> {
-        let mut options = RunOptions { nemesis: Vec::new(), ..self.clone() };
-        options.workload.retain(|name| name != ANY);
+        let mut options = self.clone();
+        options.plan.nemesis.clear();
+        options.plan.workload.retain(|name| name != ANY);
         let request = options.request(store)?;
         if request.expect.is_some() && request.workload.is_none() {
-            let flag = if self.expect.is_empty() { "--clocks" } else { "--expect" };
+            let flag = if self.plan.expect.is_empty() { "--clocks" } else { "--expect" };
             Err(format!(
                 "{flag} needs a --workload, because `any` also varies what the store promises"
             ))?;
@@ -87,7 +90,7 @@ impl RunOptions {
         let SelectedStore(_, typed_name) = store;
         // A schedule refers to nodes by name, so the cluster size must not be random.
         let fixed_nodes = request.nodes.or(schedule.as_ref().map(|_| nodes));
-        let choices = Choices::new(typed_name, fixed_nodes, self.concurrency, self.rate);
+        let choices = Choices::new(typed_name, fixed_nodes, self.plan.concurrency, self.plan.rate);
         let settings = Settings {
             choices: choices.filter(|_| request.workload.is_none()),
             bug: request.bug,
@@ -99,7 +102,7 @@ impl RunOptions {
             swarm: swarm && interval.is_none(),
             nodes,
             concurrency: request.concurrency,
-            rate: self.rate.unwrap_or(DEFAULT_RATE),
+            rate: self.plan.rate.unwrap_or(DEFAULT_RATE),
             time_limit: time,
         };
         let Request { operation_timeout, expect, client_links, roam, .. } = request;

@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use clap::Args;
+pub(crate) use rashomon_campaign::options::RecoveryTimeout;
 use rashomon_harness::facts::{OUTPUT_HEADING, Warning};
 use rashomon_harness::judge::Judged;
 use rashomon_harness::plan::{Plan, as_given};
@@ -16,7 +17,6 @@ use rashomon_harness::run::live::Tally;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::run::{Finished, Runner, RunnerError};
 use rashomon_harness::system::System;
-use rashomon_nemesis::parse_duration;
 use rashomon_nemesis::shortage::Shortage;
 use rashomon_report::save;
 use rashomon_report::terminal;
@@ -48,20 +48,6 @@ pub(crate) struct LiveRunOptions {
     /// Stop the run at the first violation
     #[arg(long, help_heading = "Limits")]
     pub(crate) until_violation: bool,
-}
-
-#[derive(Clone, Copy, Debug, Args)]
-pub(crate) struct RecoveryTimeout {
-    /// Time allowed for the store to recover after all faults are healed, such as 10s. Default:
-    /// give up once the cluster's state has not changed for 30s, or longer for a slow store
-    #[arg(long = "recovery-timeout", value_name = "TIME", value_parser = parse_recovery_timeout, help_heading = "Limits")]
-    pub(crate) timeout: Option<Duration>,
-}
-
-fn parse_recovery_timeout(text: &str) -> Result<Duration, String> {
-    let timeout = parse_duration(text).map_err(|error| error.to_string())?;
-    let is_long_enough = timeout >= Duration::from_secs(1);
-    is_long_enough.then_some(timeout).ok_or_else(|| "expected at least 1s".to_owned())
 }
 
 /// Executes `plan` in a new run directory, prints the results, and returns the exit code. `adjust`

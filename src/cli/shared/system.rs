@@ -1,5 +1,4 @@
-//! Argument parsers shared by several commands: the store, the number of nodes, and the fault
-//! schedule.
+//! The store that a command line selects, and the sandbox that it may need.
 
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
@@ -8,15 +7,11 @@ use std::{env, fmt, io};
 
 use rashomon_harness::plan;
 use rashomon_harness::system::{Profile, System, Unsuitable};
-use rashomon_nemesis::{ParseError, Schedule};
 use rashomon_stores::catalogue::Store;
 use rashomon_stores::raft::{Election, ReadMode};
 use rashomon_systems::UnknownSystem;
 
 use crate::exit::Exit;
-
-/// Maximum number of nodes for any store.
-const MAX_NODES: u16 = 100;
 
 /// The directory in which the command was given, if the process has left it.
 pub(super) static FIRST_DIRECTORY: OnceLock<PathBuf> = OnceLock::new();
@@ -132,65 +127,6 @@ impl FromStr for SelectedStore {
     fn from_str(text: &str) -> Result<Self, UnknownSystem> {
         rashomon_systems::find(text).map(|store| SelectedStore(store, text.to_owned()))
     }
-}
-
-/// Parses a number of nodes.
-pub(crate) fn parse_node_count(text: &str) -> Result<u16, String> {
-    let count = text.parse().ok().filter(|count| (1..=MAX_NODES).contains(count));
-    count.ok_or_else(|| format!("expected a number from 1 to {MAX_NODES}"))
-}
-
-/// The value of `--schedule`. Its roles and node names have a meaning only once the store is known.
-#[derive(Clone, Debug)]
-pub(crate) struct ScheduleArgument {
-    steps: String,
-    /// The text of the option: `steps`, or the name of their file.
-    argument: String,
-}
-
-impl ScheduleArgument {
-    /// Returns the schedule for `store`.
-    pub(crate) fn for_store(&self, store: &SelectedStore) -> Result<Schedule, Unsuitable> {
-        let steps = plan::expand_roles(&self.steps, &*store.0)?;
-        self.check(Schedule::parse_with_names(&steps, &store.0.node_names()))
-            .map_err(|error| Unsuitable(format!("--schedule: {error}")))
-    }
-
-    /// Returns the schedule for any store, so roles and node names are not allowed.
-    pub(crate) fn for_all_stores(&self) -> Result<Schedule, String> {
-        self.check(self.steps.parse()).map_err(|error| format!("--schedule: {error}"))
-    }
-
-    /// Refuses random faults, and adds the name of the file to an error.
-    fn check(&self, parsed: Result<Schedule, ParseError>) -> Result<Schedule, String> {
-        let ScheduleArgument { steps, argument } = self;
-        let file = if steps == argument { String::new() } else { format!("{argument}: ") };
-        let schedule = parsed.map_err(|error| format!("{file}{error}"))?;
-        match schedule.random_arguments() {
-            Some(arguments) => Err(format!("{file}for random faults, use {arguments} instead")),
-            None => Ok(schedule),
-        }
-    }
-}
-
-/// Parses a schedule, given inline or as a file name.
-pub(crate) fn parse_schedule(text: &str) -> Result<ScheduleArgument, String> {
-    let argument = ScheduleArgument { steps: read_schedule_text(text)?, argument: text.to_owned() };
-    match argument.steps.parse::<Schedule>() {
-        Err(error) if error.expects_nodes() || plan::names_roles(&argument.steps) => Ok(argument),
-        parsed => argument.check(parsed).map(|_| argument),
-    }
-}
-
-/// Returns `text` if it starts like a schedule, or else the contents of the file that it names.
-fn read_schedule_text(text: &str) -> Result<String, String> {
-    let words = ["allow ", "at ", "every ", "list ", "seed ", "space ", "then ", "track ", "when "];
-    if words.iter().any(|word| text.trim_start().starts_with(word)) {
-        return Ok(text.to_owned());
-    }
-    rashomon_harness::text_file::read(text.as_ref()).map_err(|error| {
-        format!("cannot read the file {text}: {error}; an inline schedule begins with `at` or `then`, as in `at 2s heal`")
-    })
 }
 
 #[cfg(test)]

@@ -95,12 +95,7 @@ pub(super) struct RepeatedRun {
 /// # Errors
 /// Returns a message that shows the expected syntax.
 pub fn seeds(text: &str) -> Result<RangeInclusive<u64>, String> {
-    const SYNTAX_HINT: &str = "expected an inclusive range of seeds, such as 1..1000";
-    let (from, to) = text.split_once("..").ok_or(SYNTAX_HINT)?;
-    let number = |text: &str| text.trim_start_matches('=').parse::<u64>().map_err(|_| SYNTAX_HINT);
-    let (from, to) = (number(from)?, number(to)?);
-    // Stay far below `u64::MAX`, so that seed counters cannot wrap around.
-    if from > to || to > u64::MAX / 2 { Err(SYNTAX_HINT.into()) } else { Ok(from..=to) }
+    rashomon_campaign::options::parse_seeds(text)
 }
 
 /// The simulations requested on the command line.
@@ -152,7 +147,7 @@ fn requested_simulation(
         return Ok(SimulationRequest::One(Box::new(file.scenario), command, stored));
     }
     let settings = arguments.settings.settings()?;
-    match arguments.settings.options.seed {
+    match arguments.settings.options.plan.seed {
         Some(seed) => {
             let scenario = Box::new(Scenario::generate(seed, &settings));
             Ok(SimulationRequest::One(scenario, settings.command(seed), Stored::default()))
@@ -289,7 +284,7 @@ fn run_seed_range(settings: &Settings, arguments: &SimArguments) -> CommandResul
         stop: &stop,
         done: &done,
     };
-    let range = arguments.settings.options.seed_range().unwrap_or(1..=100);
+    let range = arguments.settings.options.plan.seed_range().unwrap_or(1..=100);
     let all = ShardedSeeds::of(settings, &range);
     let seeds = match arguments.shard {
         Some(shard) => all.of_shard(shard),

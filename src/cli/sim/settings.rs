@@ -27,14 +27,14 @@ impl SettingsArguments {
     pub(super) fn settings(&self) -> Result<Settings, Failure> {
         let SettingsArguments { options, luck, corpus } = self;
         let store = options.stores()?.remove(0);
-        if options.reads == Some(ReadMode::Local) && options.expect.is_empty() {
+        if options.reads == Some(ReadMode::Local) && options.plan.expect.is_empty() {
             print_stderr!(
                 "note: {store} allows stale reads, so it is not checked for linearizability; \
                  to see stale reads reported as a violation, use --bug stale-read instead of --reads local"
             );
         }
         // This default applies even with a schedule, because released commands keep their histories.
-        let faults = options.nemesis.first().map_or("all", String::as_str);
+        let faults = options.plan.nemesis.first().map_or("all", String::as_str);
         options.search(&store, options.search_faults(faults, luck.is_some() || corpus.is_some()))
     }
 }

@@ -120,9 +120,9 @@ fn scenario_to_shrink(
     }
     let settings = arguments.settings.settings()?;
     let options = &arguments.settings.options;
-    match options.seed {
+    match options.plan.seed {
         Some(seed) => Ok(Some(Scenario::generate(seed, &settings))),
-        None => find_violation(&settings, options.seed_range().unwrap_or(1..=1000), stop),
+        None => find_violation(&settings, options.plan.seed_range().unwrap_or(1..=1000), stop),
     }
 }
 

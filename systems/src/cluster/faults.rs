@@ -212,7 +212,7 @@ impl<W: Network> FaultTracker<W> {
             // Whether a network fault affected any traffic is known only when it is healed. The
             // effect of a kill is known at injection.
             (Action::Link(..), _) => {
-                (has_affected_traffic(&injected, &outcome.healed), outcome.to_string())
+                (LinkImpact::any_of(&injected, &outcome.healed), outcome.to_string())
             }
             (Action::Node(node_fault, _), _) => {
                 // A low-memory or full-disk fault took effect only if the node exited. Third-party
@@ -259,16 +259,10 @@ impl<W: Network> FaultTracker<W> {
     pub(crate) fn took_effect(&self, mut faults: Vec<u64>, impacts: &[LinkImpact]) -> Vec<u64> {
         let action = |fault: &u64| self.active.get(fault).map(|(action, _)| action);
         faults.retain(|fault| {
-            action(fault).is_some_and(|action| has_affected_traffic(action, impacts))
+            action(fault).is_some_and(|action| LinkImpact::any_of(action, impacts))
         });
         faults
     }
-}
-
-/// Whether `action` is a link fault that has affected any traffic.
-pub(crate) fn has_affected_traffic(action: &Action, impacts: &[LinkImpact]) -> bool {
-    let Action::Link(_, grudge) = action else { return false };
-    impacts.iter().any(|impact| impact.took_effect() && grudge.contains(impact.from, impact.to))
 }
 
 #[cfg(all(test, target_os = "linux"))]

@@ -5,7 +5,6 @@ pub(crate) mod after_restart;
 pub(crate) mod faults;
 #[cfg(target_os = "linux")]
 pub(crate) mod first_start_crash;
-pub(crate) mod leader_claims;
 #[cfg(target_os = "linux")]
 pub(crate) mod managed_cluster;
 pub(crate) mod monitor;

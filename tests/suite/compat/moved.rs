@@ -2,6 +2,8 @@
 //! cargo-semver-checks cannot see; `.ci/semver` reads it.
 #![allow(deprecated, unused_imports, reason = "importing each path is the test")]
 
+use rashomon::Test as _;
+use rashomon::cli::Test as _;
 use rashomon::growing::Growing as _;
 use rashomon::growing::GrowingError as _;
 use rashomon::growing::INTERVAL as _;
@@ -38,3 +40,13 @@ use rashomon_harness::subject as _;
 use rashomon_harness::subject::ParseSubjectError as _;
 use rashomon_harness::subject::Subject as _;
 use rashomon_harness::subject::Transactions as _;
+use rashomon_simulator::pool as _;
+use rashomon_simulator::pool::ordered as _;
+use rashomon_simulator::pool::unordered as _;
+use rashomon_systems::embedded as _;
+use rashomon_systems::embedded::Embedded as _;
+use rashomon_systems::embedded::InProcess as _;
+use rashomon_systems::embedded::Network as _;
+use rashomon_systems::embedded::Setup as _;
+use rashomon_systems::embedded::StartError as _;
+use rashomon_systems::embedded::TestedStore as _;

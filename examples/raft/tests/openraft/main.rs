@@ -13,7 +13,6 @@ use openraft::raft::{VoteRequest, VoteResponse};
 use openraft::type_config::alias::{SnapshotOf, VoteOf};
 use openraft::{BasicNode, Config, Raft, ReadPolicy};
 use rashomon::prelude::*;
-use rashomon::{Network, Test};
 use storage::{Log, Map, StateMachine, Types};
 
 #[test]

@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use raft::{Config, RawNode, StateRole, eraftpb::Message};
 use rashomon::prelude::*;
-use rashomon::{Network, Test};
 use storage::{Disk, StateMachine};
 
 #[test]

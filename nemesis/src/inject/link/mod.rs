@@ -73,6 +73,13 @@ pub struct LinkImpact {
 }
 
 impl LinkImpact {
+    /// Returns whether `action` is a link fault that has affected any traffic, given all `impacts`.
+    #[doc(hidden)]
+    pub fn any_of(action: &crate::Action, impacts: &[LinkImpact]) -> bool {
+        let crate::Action::Link(_, grudge) = action else { return false };
+        impacts.iter().any(|impact| impact.took_effect() && grudge.contains(impact.from, impact.to))
+    }
+
     /// Returns `true` if the fault dropped or delayed any traffic. Broken connections do not count,
     /// because they may have been idle.
     pub fn took_effect(&self) -> bool {

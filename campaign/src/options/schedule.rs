@@ -1,0 +1,58 @@
+//! The option `--schedule`.
+
+use rashomon_harness::plan;
+use rashomon_harness::system::{System, Unsuitable};
+use rashomon_nemesis::{ParseError, Schedule};
+
+/// The value of `--schedule`. Its roles and node names have a meaning only once the store is known.
+#[derive(Clone, Debug)]
+pub struct ScheduleArgument {
+    steps: String,
+    /// The text of the option: `steps`, or the name of their file.
+    argument: String,
+}
+
+impl ScheduleArgument {
+    /// Returns the schedule for `store`.
+    pub fn for_store(&self, store: &dyn System) -> Result<Schedule, Unsuitable> {
+        let steps = plan::expand_roles(&self.steps, store)?;
+        self.check(Schedule::parse_with_names(&steps, &store.node_names()))
+            .map_err(|error| Unsuitable(format!("--schedule: {error}")))
+    }
+
+    /// Returns the schedule for any store, so roles and node names are not allowed.
+    pub fn for_all_stores(&self) -> Result<Schedule, String> {
+        self.check(self.steps.parse()).map_err(|error| format!("--schedule: {error}"))
+    }
+
+    /// Refuses random faults, and adds the name of the file to an error.
+    fn check(&self, parsed: Result<Schedule, ParseError>) -> Result<Schedule, String> {
+        let ScheduleArgument { steps, argument } = self;
+        let file = if steps == argument { String::new() } else { format!("{argument}: ") };
+        let schedule = parsed.map_err(|error| format!("{file}{error}"))?;
+        match schedule.random_arguments() {
+            Some(arguments) => Err(format!("{file}for random faults, use {arguments} instead")),
+            None => Ok(schedule),
+        }
+    }
+}
+
+/// Parses a schedule, given inline or as a file name.
+pub(super) fn parse_schedule(text: &str) -> Result<ScheduleArgument, String> {
+    let argument = ScheduleArgument { steps: read_schedule_text(text)?, argument: text.to_owned() };
+    match argument.steps.parse::<Schedule>() {
+        Err(error) if error.expects_nodes() || plan::names_roles(&argument.steps) => Ok(argument),
+        parsed => argument.check(parsed).map(|_| argument),
+    }
+}
+
+/// Returns `text` if it starts like a schedule, or else the contents of the file that it names.
+fn read_schedule_text(text: &str) -> Result<String, String> {
+    let words = ["allow ", "at ", "every ", "list ", "seed ", "space ", "then ", "track ", "when "];
+    if words.iter().any(|word| text.trim_start().starts_with(word)) {
+        return Ok(text.to_owned());
+    }
+    rashomon_harness::text_file::read(text.as_ref()).map_err(|error| {
+        format!("cannot read the file {text}: {error}; an inline schedule begins with `at` or `then`, as in `at 2s heal`")
+    })
+}

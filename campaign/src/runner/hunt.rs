@@ -1,0 +1,53 @@
+//! Executes the runs that a hunt's scheduler chooses.
+
+use std::path::Path;
+use std::time::Duration;
+
+use rashomon_harness::campaign::{Cell, Record};
+use rashomon_harness::hunt::scheduler::{EarlyEnd, Executor, Progress};
+use rashomon_harness::judge::Judged;
+use rashomon_harness::plan::Plan;
+use rashomon_harness::results::Results;
+use rashomon_harness::run::run_dir::RunDir;
+use rashomon_harness::system::System;
+use rashomon_harness::triage::Ordinary;
+
+use super::CampaignExecutor;
+use super::live::Purpose;
+
+impl Executor for CampaignExecutor<'_> {
+    fn run_live(
+        &self,
+        cell: &Cell,
+        (system, plan): (&dyn System, &Plan),
+        early_end: EarlyEnd<'_>,
+        review: &mut dyn FnMut(&RunDir, &Results, &mut Record) -> bool,
+    ) -> Option<Record> {
+        CampaignExecutor::run_live(self, cell, system, plan, Purpose::Trial(early_end), review)
+    }
+
+    fn simulate(&self, cell: &Cell, plan: &Plan, review: &mut dyn FnMut(&Judged)) -> Record {
+        let simulate = self.environment.simulate_plan.expect("a simulated hunt has a simulator");
+        simulate(cell, plan, review, self.directory, self.environment.observer)
+    }
+
+    fn is_stopped(&self) -> bool {
+        CampaignExecutor::is_stopped(self)
+    }
+
+    fn directory(&self) -> &Path {
+        self.directory
+    }
+
+    fn recovery_timeout(&self) -> Option<Duration> {
+        self.limits.recovery_timeout
+    }
+
+    fn ordinary(&self) -> &Ordinary {
+        &self.ordinary
+    }
+
+    fn report(&self, progress: Progress<'_>) {
+        self.environment.observer.hunt_progressed(progress);
+    }
+}

@@ -1,0 +1,119 @@
+//! Minimises the schedule of a violation in virtual time, and runs the result with full logs.
+
+use std::time::Duration;
+
+use rashomon_harness::campaign::{Minimised, MinimisedRun, Shard, Signature, Summary};
+use rashomon_harness::hunt::{Reproduction, scheduler};
+use rashomon_harness::plan::Plan;
+use rashomon_harness::results::Results;
+use rashomon_harness::run::Finished;
+use rashomon_harness::run::live::with_causes;
+use rashomon_harness::run::run_dir::RunDir;
+use rashomon_harness::system::System;
+use rashomon_harness::triage::Evidence;
+use rashomon_report::save;
+
+use super::jobs::JobKind;
+use super::minimised::describe;
+use super::{CampaignExecutor, Stored};
+
+/// Minimising may take as long as this many whole runs, so that a slower build gets as far.
+const MINIMISING_RUNS: u32 = 40;
+/// The least and the most real time that it gets.
+const MINIMISING_TIME: [Duration; 2] = [Duration::from_secs(20), Duration::from_secs(120)];
+/// The number of runs with full logs in which a short schedule may show its violation.
+const LOGGED_RUNS_MAX: usize = 8;
+
+/// Returns the command that runs a minimised plan.
+pub type ShortCommand = dyn Fn(&Plan) -> String;
+
+impl CampaignExecutor<'_> {
+    /// Minimises the first kind of violation in `stored`, the runs of `shard`, if its store has virtual
+    /// time. Returns the result, and adds it to `stored` if a run with full logs shows the violation.
+    pub(super) fn minimise_schedule(
+        &self,
+        stored: &mut Stored,
+        shard: Shard,
+        command: &ShortCommand,
+    ) -> Option<Reproduction> {
+        let triaged = stored.triage(Summary::of(&stored.plan, shard, &stored.records()), shard);
+        let (cell, seed) = triaged.findings.first()?.to_minimise.clone()?;
+        let job = self.jobs.iter().find(|job| job.part.cell == cell)?;
+        let JobKind::Live(store, _) = &job.work else { return None };
+        if !store.has_virtual_time() || !self.limits.repeats_violations {
+            return None;
+        }
+        let lines = stored.lines_of(shard);
+        let line =
+            lines.iter().find(|line| (&line.record.cell, line.record.seed) == (&cell, seed))?;
+        let evidence = line.evidence.as_ref()?;
+        let violation = evidence.identifying_signature()?.clone();
+        let name = line.record.run.as_ref()?;
+        let whole = RunDir::open(self.directory.join(name));
+        let results = Results::read(&whole).ok()??;
+        let [least, most] = MINIMISING_TIME;
+        let run_time = self.virtual_run_time.get().copied().unwrap_or_default();
+        let budget = (run_time * MINIMISING_RUNS).clamp(least, most);
+        let mut found = scheduler::shrink(self, (store, &results.plan), (&whole, &results), budget);
+
+        let mut plan = found.minimised.timeline.apply_to(&results.plan).ok()?;
+        if let Some(setup) = &found.setup {
+            plan.rate = setup.rate.into();
+            plan.concurrency = setup.concurrency;
+        }
+        let command = command(&plan);
+        found.command.clone_from(&command);
+        let directory = RunDir::open(self.directory.join(name.clone() + MinimisedRun::SUFFIX));
+        // The minimiser also accepts another symptom of the same bug.
+        let measured = found.run.as_ref().map(|run| RunDir::open(self.directory.join(run)));
+        let measured = measured.and_then(|run| Signature::of(&Results::read(&run).ok()??));
+        let symptoms: Vec<Signature> = [violation.clone()].into_iter().chain(measured).collect();
+        let shown = (0..LOGGED_RUNS_MAX)
+            .find_map(|_| self.show_violation(&**store, &plan, &symptoms, &command, &directory));
+        let Some((short, symptom)) = shown else { return Some(found) };
+        let described = describe(&short, &cell, symptom);
+        let other_symptom = (*symptom != violation).then(|| symptom.clone());
+        let steps = found.minimised.timeline.lines();
+        let result = Minimised {
+            cell,
+            seed,
+            violation,
+            needs: Evidence::of(&short, None).fault_kinds_with(&steps),
+            steps,
+            operations: described.operations,
+            is_minimal: !found.is_provisional,
+            command,
+        };
+        let mut result = MinimisedRun::new(result, &described, None);
+        result.other_symptom = other_symptom;
+        stored.minimised.results.push(result);
+        Some(found)
+    }
+
+    /// Runs `plan` with full logs. If it has one of the `symptoms`, saves its report with `command` in
+    /// `directory`, and returns its results and that symptom.
+    fn show_violation<'s>(
+        &self,
+        store: &dyn System,
+        plan: &Plan,
+        symptoms: &'s [Signature],
+        command: &str,
+        directory: &RunDir,
+    ) -> Option<(Results, &'s Signature)> {
+        let finished = self.virtual_runs(store, plan)?.run_with_full_logs(directory).ok();
+        let shown = finished.and_then(|Finished { judged, .. }| {
+            let evidence = Evidence::of_run(&judged.results, directory);
+            Some((judged, symptoms.iter().find(|symptom| evidence.why_of(symptom).is_some())?))
+        });
+        let Some((mut judged, symptom)) = shown else {
+            let _ = directory.remove();
+            return None;
+        };
+        judged.results.focus_on(&symptom.guarantee);
+        command.clone_into(&mut judged.results.reproduce);
+        if let Err(error) = save(&judged, directory) {
+            self.environment.observer.save_failed(&with_causes(&error));
+        }
+        Some((judged.results, symptom))
+    }
+}

@@ -1,0 +1,92 @@
+//! Executes the runs of a campaign or a hunt.
+//!
+//! This module needs the reports, so it cannot be part of the harness. It parses no flags,
+//! prints nothing and handles no signals: its caller supplies an [`Environment`].
+//!
+//! | module | purpose |
+//! |---|---|
+//! | `campaign` | runs a whole campaign, for the command and for Rust tests |
+//! | `jobs` | the combinations of store, workload and faults that can be run |
+//! | `limits` | concurrency, stop conditions and retries |
+//! | `directory` | opens the log, and sets aside the files of superseded runs |
+//! | `executor` | runs a shard in parallel, and logs each run |
+//! | `live` | one run on real processes |
+//! | `simulated` | the interface to the simulator |
+//! | `virtual_time` | one run of a Rust library in virtual time, and the repetitions of its violation |
+//! | `minimised` | minimises one simulated run of each kind, and stores the result |
+//! | `minimised_schedule` | minimises a violation in virtual time |
+//! | `hunt` | executes the runs that a hunt's scheduler chooses |
+//! | `page` | writes the page, and rewrites it during the runs |
+//! | `records` | the record of a finished run |
+//! | `reported` | the summary of a directory, which every command shows |
+//! | `stored` | the runs in a log, with their known issues waived |
+
+mod campaign;
+mod directory;
+mod executor;
+mod hunt;
+pub mod jobs;
+pub mod limits;
+mod live;
+pub mod minimised;
+mod minimised_schedule;
+mod page;
+mod records;
+mod reported;
+mod simulated;
+mod stored;
+mod virtual_time;
+
+use rashomon_harness::campaign::{Cell, Record};
+use rashomon_harness::hunt::scheduler::Progress;
+use rashomon_harness::results::Results;
+use tokio::runtime::Runtime;
+use tokio::sync::watch;
+
+pub use campaign::{Campaign, CampaignResult, CampaignSettings};
+pub use directory::{SUPERSEDED, open_log};
+pub use executor::{CampaignExecutor, ShardRuns};
+pub use limits::CampaignLimits;
+pub use minimised_schedule::ShortCommand;
+pub use page::{
+    APPLIED_ISSUES_FILE, PAGE_FILE, RunningPage, render_page, save_entries, write_page,
+};
+pub use records::{record_with_error, record_with_verdict};
+pub use reported::{applied_issues, common_directory, find_run};
+pub use simulated::{MinimisingTask, SimulatePlan, SimulatedJob};
+pub use stored::{Stored, load_hunt};
+pub use virtual_time::Repeated;
+
+pub type Failure = Box<dyn std::error::Error>;
+
+/// What the executor needs from the program that runs it.
+pub struct Environment<'a> {
+    /// The multi-threaded runtime for runs on real processes.
+    pub runtime: &'a Runtime,
+    /// Becomes `true` to interrupt the runs in progress, and to start no more.
+    pub stop: watch::Receiver<bool>,
+    pub observer: &'a dyn Observer,
+    /// The simulator, for a simulated hunt.
+    pub simulate_plan: Option<SimulatePlan>,
+}
+
+/// Receives progress and warnings from the executor's threads.
+pub trait Observer: Sync {
+    /// Called for each run that is not repeated, because the log already has its verdict.
+    fn run_skipped(&self, _record: &Record) {}
+
+    /// Called for each run that finishes, after its known issues have been waived.
+    fn run_finished(&self, _record: &Record) {}
+
+    /// Called once a campaign's runs have finished, before their violations are minimised.
+    fn all_runs_finished(&self) {}
+
+    /// Called when a hunt's scheduler has something to report.
+    fn hunt_progressed(&self, _progress: Progress<'_>) {}
+
+    /// Called with the results of each run on real processes, which may contain warnings.
+    fn live_run_checked(&self, cell: &Cell, results: &Results);
+
+    /// Called if a run's files cannot be saved, and that does not affect its verdict.
+    fn save_failed(&self, message: &str);
+}

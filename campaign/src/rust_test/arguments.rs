@@ -1,0 +1,127 @@
+//! Turns the options of a Rust test into the settings of its campaign.
+
+use std::num::NonZeroU16;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use clap::Parser;
+use rashomon_harness::campaign::{Cell, Part};
+use rashomon_harness::plan;
+use rashomon_harness::system::System;
+use rashomon_harness::triage::KnownIssues;
+use rashomon_nemesis::parse_duration;
+
+use crate::options::{Expectation, PlanOptions, repeatable};
+use crate::runner::jobs::{
+    Job, JobKind, Rejected, SCHEDULE, build_live_run_plan, name_of_faults, skip_rejected,
+};
+use crate::runner::{CampaignSettings, Failure};
+
+/// The options of a test. Apart from `once`, they mean the same as in `rashomon campaign`.
+#[derive(Clone, Debug, Parser)]
+#[command(no_binary_name = true, disable_help_flag = true)]
+#[command(mut_arg("nemesis", repeatable))]
+#[command(mut_arg("workload", |option| repeatable(option).value_delimiter(',')))]
+pub(super) struct Arguments {
+    #[command(flatten)]
+    pub(super) plan: PlanOptions,
+    #[arg(long, value_name = "N")]
+    repeat: Option<NonZeroU16>,
+    #[arg(long, value_name = "N")]
+    jobs: Option<NonZeroU16>,
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    time_budget: Option<Duration>,
+    #[arg(long, value_name = "DIR")]
+    pub(super) out: Option<PathBuf>,
+    #[arg(long)]
+    keep_valid: bool,
+    #[arg(long, value_name = "FILE")]
+    pub(super) known: Option<PathBuf>,
+    #[arg(long, value_name = "FILE")]
+    pub(super) junit: Option<PathBuf>,
+    #[arg(long, short)]
+    pub(super) verbose: bool,
+    /// Run the first seed a single time, and print the nodes' logs
+    #[arg(long)]
+    pub(super) once: bool,
+}
+
+impl Arguments {
+    /// Returns the campaign against `store`, and notes on how it differs from what the user may expect.
+    pub(super) fn settings(
+        &self,
+        store: &Arc<dyn System>,
+    ) -> Result<(CampaignSettings, Vec<String>), Failure> {
+        let (jobs, mut notes) = self.expand_jobs(store)?;
+        let (mut settings, of_store) =
+            CampaignSettings::new(jobs, self.plan.campaign_seeds()?, self.jobs)?;
+        notes.extend(of_store);
+        settings.plan.repeat = self.repeat.map_or(1, |times| times.get().into());
+        settings.time_budget = self.time_budget;
+        settings.known =
+            self.known.as_deref().map(KnownIssues::read).transpose()?.unwrap_or_default();
+        let limits = &mut settings.limits;
+        limits.until_violation = true;
+        limits.until_error = true;
+        limits.keep_valid = self.keep_valid;
+        limits.recovery_timeout = self.plan.recovery.timeout;
+        if self.once {
+            settings.plan.last = settings.plan.first;
+            settings.plan.repeat = 1;
+            limits.jobs = 1;
+            limits.tries = 1;
+            limits.repeats_violations = false;
+        }
+        Ok((settings, notes))
+    }
+
+    /// Returns a job for each supported combination of workload and faults, and notes on the others.
+    fn expand_jobs(&self, store: &Arc<dyn System>) -> Result<(Vec<Job>, Vec<String>), Failure> {
+        let expected = match &*self.plan.expect {
+            [] => None,
+            [Expectation { store: None, guarantees }] => Some(guarantees),
+            _ => Err("--expect: a test takes one list of guarantees, separated by commas")?,
+        };
+        let expect = self.plan.with_clocks(&**store, expected)?;
+        let mut notes = Vec::new();
+        if self.plan.clocks.is_some()
+            && !expect.clone().unwrap_or(self.plan.claims(&**store)?).depend_on_clocks()
+        {
+            notes.push(PlanOptions::UNUSED_CLOCKS.to_owned());
+        }
+        let job = |workload: &String, kinds: Option<&String>| {
+            let options =
+                PlanOptions { nemesis: kinds.into_iter().cloned().collect(), ..self.plan.clone() };
+            let named = plan::workload(&**store, workload)?;
+            let request = options.request(&**store, expect.clone(), Some(named))?;
+            let plan = build_live_run_plan(&**store, &request, 0)?;
+            let faults = match (&options.schedule, kinds) {
+                (Some(_), _) => SCHEDULE.to_owned(),
+                (None, Some(kinds)) => kinds.clone(),
+                (None, None) => name_of_faults(&**store, &request, &plan),
+            };
+            let cell = Cell { store: store.name(), bug: None, workload: workload.clone(), faults };
+            let work = JobKind::Live(store.clone(), Box::new(request));
+            Ok(Job { part: Part { cell, command: plan.command() }, work })
+        };
+        let mut all_kinds: Vec<Option<&String>> = self.plan.nemesis.iter().map(Some).collect();
+        all_kinds.resize(all_kinds.len().max(1), None);
+        let mut jobs = Vec::new();
+        let mut rejected = Vec::new();
+        for workload in self.plan.campaign_workloads(&**store) {
+            for kinds in &all_kinds {
+                match job(&workload, *kinds) {
+                    Ok(job) => jobs.push(job),
+                    Err(error) => rejected.push(Rejected {
+                        store: store.name(),
+                        workload: workload.clone(),
+                        error,
+                    }),
+                }
+            }
+        }
+        notes.extend(skip_rejected(&jobs, rejected, self.plan.has_all_workloads())?);
+        Ok((jobs, notes))
+    }
+}

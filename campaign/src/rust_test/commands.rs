@@ -1,0 +1,54 @@
+//! The commands that repeat a run of a Rust test.
+
+use rashomon_harness::plan::Plan;
+use rashomon_harness::shell::quote;
+
+use super::options::TestOptions;
+
+/// The environment variable that overrides a test's options.
+pub(super) const VARIABLE: &str = "RASHOMON_OPTIONS";
+
+/// Builds the commands of one test.
+#[derive(Clone)]
+pub(super) struct Commands {
+    /// The command that runs the test as it is written.
+    test: String,
+    /// The options that every command has.
+    options: TestOptions,
+}
+
+impl Commands {
+    /// `overrides` is the value of [`VARIABLE`]. Only a test that `is_simulated` would otherwise run a
+    /// failure more than once.
+    pub(super) fn new(test: String, overrides: &str, is_simulated: bool) -> Result<Self, String> {
+        let mut options = TestOptions::default();
+        options.add(overrides)?;
+        if is_simulated {
+            options.add("--once")?;
+        }
+        Ok(Commands { test, options })
+    }
+
+    pub(super) fn of_seed(&self, seed: u64) -> String {
+        self.with(&format!("--seed {seed}"))
+    }
+
+    /// Returns the command for `plan`, which differs from that of its seed in its faults, length or load.
+    pub(super) fn of_plan(&self, plan: &Plan) -> String {
+        self.with(&format!(
+            "--seed {} --workload {} --time-limit {}s --rate {} --concurrency {} {}",
+            plan.seed,
+            quote(plan.workload),
+            plan.time_limit_s,
+            plan.rate,
+            plan.concurrency,
+            plan.faults.arguments(),
+        ))
+    }
+
+    fn with(&self, options: &str) -> String {
+        let mut merged = self.options.clone();
+        let text = merged.add(options).map_or_else(|_| options.to_owned(), |()| merged.text());
+        format!("{VARIABLE}={} {}", quote(text), self.test)
+    }
+}

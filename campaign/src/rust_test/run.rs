@@ -1,0 +1,77 @@
+//! Executes the campaign of a Rust test.
+
+use std::env;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use rashomon_harness::campaign::{Cell, Ending};
+use rashomon_harness::embedded::TestSettings;
+use rashomon_harness::results::Results;
+use rashomon_harness::run::run_dir::RunDir;
+use rashomon_harness::system::{Properties, System};
+use tokio::sync::watch;
+
+use super::commands::{Commands, VARIABLE};
+use super::options::TestOptions;
+use super::summary::summarise;
+use crate::runner::{Campaign, Environment, Failure, Observer};
+
+/// A test, without the type of its nodes.
+pub(super) struct Invocation {
+    pub(super) options: TestOptions,
+    pub(super) is_simulated: bool,
+    /// The command that runs the test.
+    pub(super) command: String,
+    pub(super) new_store: fn(TestSettings) -> Arc<dyn System>,
+}
+
+/// A test shows no progress.
+struct Silent;
+
+impl Observer for Silent {
+    fn live_run_checked(&self, _cell: &Cell, _results: &Results) {}
+
+    fn save_failed(&self, message: &str) {
+        eprintln!("warning: {message}");
+    }
+}
+
+/// Runs the campaign of `test`. Returns its verdict and its summary.
+pub(super) fn run(test: Invocation) -> Result<(Ending, String), Failure> {
+    let mut options = test.options;
+    let overrides = env::var(VARIABLE).unwrap_or_default();
+    options.add(&overrides).map_err(|error| format!("{VARIABLE}: {error}"))?;
+    let commands = Commands::new(test.command, &overrides, test.is_simulated)?;
+    let arguments = options.arguments()?;
+    let mut properties = Properties::default();
+    properties.has_unstated_clocks = arguments.plan.clocks.is_none();
+    let of_store = commands.clone();
+    let store = (test.new_store)(TestSettings {
+        command: Arc::new(move |plan| of_store.of_seed(plan.seed)),
+        properties,
+        has_virtual_time: test.is_simulated,
+        prints_logs: arguments.once,
+    });
+    let (mut settings, notes) = arguments.settings(&store)?;
+    settings.short_command = Some(Box::new(move |plan| commands.of_plan(plan)));
+
+    let parent = arguments.out.clone().unwrap_or_else(default_parent);
+    let failed = |error| format!("cannot create a directory in {}: {error}", parent.display());
+    let directory = RunDir::create(&parent, &store.name(), SystemTime::now()).map_err(failed)?;
+    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
+    let (_never_stops, stop) = watch::channel(false);
+    let environment =
+        Environment { runtime: &runtime, stop, observer: &Silent, simulate_plan: None };
+    let result = Campaign::open(&settings, directory.path())?.run(environment);
+    // A node that blocks must not keep the test from ending.
+    runtime.shutdown_background();
+    Ok(summarise(&arguments, &settings, notes, result?, directory.path()))
+}
+
+/// Returns the directory for a test's files: beside the `deps` of Cargo's profile, or else `runs`.
+fn default_parent() -> PathBuf {
+    let program = env::current_exe().unwrap_or_default();
+    let deps = program.parent().filter(|parent| parent.ends_with("deps"));
+    deps.map_or("runs".into(), |deps| deps.with_file_name("rashomon-runs"))
+}

@@ -1,0 +1,314 @@
+//! Starts embedded nodes, and applies faults to them.
+
+use std::any::Any;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use crate::plan::Plan;
+use crate::run::run_dir::RunDir;
+use crate::streams::{Stream, stream};
+use crate::system::{Applied, BoxFuture, Client, Cluster, Ended, Leader, SystemError, Unsettled};
+use rand::RngExt;
+use rand_chacha::ChaCha8Rng;
+use rashomon_checker::verdict::{Finding, FindingKind};
+use rashomon_nemesis::{
+    Action, KeptFaults, LinkImpact, Links, Node, NodeFault, Part, RuntimeSockets, Shutdown,
+};
+
+use super::bypass::BypassDetector;
+use super::context::{Machine, NodeContext};
+use super::log::{LogSettings, Logging, NodeLog};
+use super::nodes::{Api, Nodes, Process};
+use super::runtime::NodeRuntime;
+use super::virtual_time::Simulation;
+use super::{Embedded, Setup, StartError, lock};
+use crate::client::{ClusterHandle, Endpoint};
+
+/// Time allowed for the first election.
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(120);
+/// The address of a node that has no socket.
+const NO_ADDRESS: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
+
+pub(super) struct EmbeddedCluster<E> {
+    handle: ClusterHandle,
+    nodes: Arc<Nodes<E>>,
+    links: Links,
+    directory: RunDir,
+    /// The active faults by id, each with whether it took effect immediately.
+    active: BTreeMap<u64, (Action, bool)>,
+    machines: BTreeMap<Node, Arc<Machine>>,
+    log_settings: Arc<LogSettings>,
+    /// Generates the nodes' seeds.
+    rng: ChaCha8Rng,
+    /// The lives of nodes that may still have a crash to report.
+    lives: Mutex<Vec<Arc<NodeContext>>>,
+    bypass: Mutex<BypassDetector>,
+    /// The simulation that runs the nodes, if time is virtual.
+    simulation: Option<Arc<Simulation>>,
+}
+
+impl<E: Embedded> EmbeddedCluster<E> {
+    /// Starts the nodes, and waits until they have a leader.
+    pub(super) async fn open(
+        plan: &Plan,
+        directory: &RunDir,
+        simulation: Option<Arc<Simulation>>,
+        logging: Logging,
+    ) -> Result<Box<dyn Cluster>, SystemError> {
+        let all: BTreeSet<Node> = Node::first(plan.nodes).collect();
+        let mut links = match simulation {
+            Some(_) => Links::empty(),
+            None => Links::open(all.clone()).await?,
+        };
+        let mut link_seeds = stream(plan.seed, Stream::Network);
+        let pairs = all.iter().flat_map(|from| all.iter().map(|to| (*from, *to)));
+        let open = |pair| (pair, Mutex::new(links.message_link(pair, link_seeds.random())));
+        let nodes =
+            Arc::new(Nodes { processes: Mutex::default(), links: pairs.map(open).collect() });
+        // Clients call nodes directly.
+        let endpoints = all.iter().map(|&node| Endpoint { node, address: NO_ADDRESS }).collect();
+        let log_settings =
+            Arc::new(LogSettings::new(directory.clone(), logging, simulation.clone()));
+        let machine = |node| Arc::new(Machine::new(node, NodeLog::new(node, &log_settings)));
+        let mut cluster = EmbeddedCluster::<E> {
+            handle: ClusterHandle::new(Arc::new(Api(nodes.clone())), endpoints, plan),
+            nodes,
+            links,
+            directory: directory.clone(),
+            active: BTreeMap::new(),
+            machines: all.iter().map(|&node| (node, machine(node))).collect(),
+            log_settings,
+            rng: stream(plan.seed, Stream::World),
+            lives: Mutex::default(),
+            bypass: Mutex::default(),
+            simulation,
+        };
+        cluster.start(&all).await?;
+        let deadline = tokio::time::Instant::now() + ELECTION_TIMEOUT;
+        while !cluster.handle.is_serving().await {
+            let panic = cluster.take_findings().pop().map(|finding| finding.message);
+            if panic.is_some() || tokio::time::Instant::now() >= deadline {
+                return Err(SystemError::Missing(
+                    panic.unwrap_or_else(|| cluster.why_leaderless()),
+                ));
+            }
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+        Ok(Box::new(cluster))
+    }
+
+    fn why_leaderless(&self) -> String {
+        let seconds = ELECTION_TIMEOUT.as_secs();
+        let cause = match self.simulation {
+            Some(_) => "; virtual time also runs ahead of threads and of `std::time`",
+            None => "",
+        };
+        format!(
+            "`leads` returned `None` on every node for {seconds} s; check that the nodes form a \
+             cluster, or set `HAS_LEADER` to `false`{cause}"
+        )
+    }
+
+    /// Starts each of `nodes` that is down.
+    async fn start(&mut self, nodes: &BTreeSet<Node>) -> Result<(), SystemError> {
+        for &node in nodes {
+            if self.nodes.target(node).is_none() {
+                let failed =
+                    |source| SystemError::Other { what: format!("cannot start {node}"), source };
+                let process = self.start_node(node).await.map_err(failed)?;
+                lock(&self.nodes.processes).insert(node, process);
+            }
+        }
+        Ok(())
+    }
+
+    async fn start_node(&mut self, node: Node) -> Result<Process<E>, StartError> {
+        let data = self.directory.node(&node.to_string()).join("data");
+        std::fs::create_dir_all(&data)?;
+        let machine = self.machines.get(&node).ok_or("it is not in the cluster")?.clone();
+        let nodes: Arc<dyn Any + Send + Sync> = self.nodes.clone();
+        let context = NodeContext::new(machine, self.rng.random(), Arc::downgrade(&nodes));
+        lock(&self.lives).push(context.clone());
+        let runtime = Arc::new(NodeRuntime::new(context, self.simulation.is_some())?);
+        let setup = if let Some(simulation) = &self.simulation {
+            simulation.add(&runtime);
+            let others = self.machines.keys().filter(|other| **other != node);
+            let peers = others.map(|peer| (*peer, NO_ADDRESS)).collect();
+            Setup { node, address: NO_ADDRESS, peers, data }
+        } else {
+            let address = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?;
+            self.links.set_upstream(node, address);
+            let _entered = runtime.tokio().enter();
+            lock(&self.bypass).add(node, address, RuntimeSockets::of_current_runtime());
+            Setup { node, address, peers: self.links.peers(node).collect(), data }
+        };
+        let started = runtime.tokio().spawn(async { E::start(setup).await }).await?;
+        // In real time, another program may have taken the port, or a thread may still hold a lock.
+        if let (Err(error), Some(_)) = (&started, &self.simulation) {
+            runtime.context.set_crash(format!("cannot start again: {error}"));
+        }
+        Ok(Process { runtime, node: Arc::new(started?) })
+    }
+
+    async fn kill(&self, nodes: &BTreeSet<Node>) {
+        let remove = |node| lock(&self.nodes.processes).remove(node);
+        let killed: Vec<_> = nodes.iter().filter_map(remove).collect();
+        // No node may outlive another long enough to react to its end.
+        killed.iter().for_each(|process| process.runtime.context.kill());
+        nodes.iter().for_each(|node| lock(&self.bypass).remove(*node));
+        for process in killed {
+            process.kill().await;
+        }
+    }
+
+    /// Returns the traffic that the link faults have affected, or none if traffic can bypass them.
+    fn impacts(&self) -> Vec<LinkImpact> {
+        let is_bypassed = lock(&self.bypass).finding().is_some();
+        if is_bypassed { Vec::new() } else { self.links.impacts() }
+    }
+
+    /// Applies `action`. `ends` lists the ids of the faults that the action heals, and the result
+    /// reports whether each of them took effect.
+    async fn apply_and_report_effects(
+        &mut self,
+        action: &Action,
+        kept: &KeptFaults,
+        fault: Option<u64>,
+        ends: &[u64],
+    ) -> Result<Applied, SystemError> {
+        let impacts = self.impacts();
+        let applied = self.apply_action(action, kept).await?;
+        self.active.extend(fault.map(|fault| (fault, (action.clone(), applied.took_effect))));
+        let ended = |&fault: &u64| {
+            let (action, was_immediate) = self.active.remove(&fault)?;
+            Some(Ended {
+                fault,
+                took_effect: was_immediate || LinkImpact::any_of(&action, &impacts),
+                observed: String::new(),
+            })
+        };
+        Ok(Applied { ended: ends.iter().filter_map(ended).collect(), ..applied })
+    }
+
+    async fn apply_action(
+        &mut self,
+        action: &Action,
+        kept: &KeptFaults,
+    ) -> Result<Applied, SystemError> {
+        let mut applied = Applied::default();
+        let processes = &self.nodes.processes;
+        let is_any_up =
+            |nodes: &BTreeSet<Node>| lock(processes).keys().any(|node| nodes.contains(node));
+        match action {
+            Action::Link(fault, grudge) => {
+                lock(&self.bypass).sample(&self.links);
+                self.links.inject(*fault, grudge)?;
+            }
+            Action::Heal => _ = self.links.heal(),
+            Action::Shutdown(Shutdown::Kill, nodes) => {
+                applied.took_effect = is_any_up(nodes);
+                self.kill(nodes).await;
+            }
+            Action::Restart(nodes) => self.start(nodes).await?,
+            Action::Node(NodeFault::Pause, nodes) => {
+                applied.took_effect = is_any_up(nodes);
+                lock(processes)
+                    .iter()
+                    .filter(|(node, _)| nodes.contains(node))
+                    .for_each(|(_, process)| process.runtime.pause());
+            }
+            Action::Cure(Part::Process) => lock(processes)
+                .iter()
+                .filter(|(node, _)| !kept.contains(**node, NodeFault::Pause))
+                .for_each(|(_, process)| process.runtime.resume()),
+            Action::Cure(_) => {}
+            _ => applied.observed = "skipped: unsupported for embedded stores".into(),
+        }
+        Ok(applied)
+    }
+}
+
+/// Saves the logs, even of a cluster that did not start.
+impl<E> Drop for EmbeddedCluster<E> {
+    fn drop(&mut self) {
+        self.machines.values().for_each(|machine| machine.log.save());
+    }
+}
+
+impl<E: Embedded> Cluster for EmbeddedCluster<E> {
+    fn client(&self, number: u16, process: u64) -> Result<Box<dyn Client>, SystemError> {
+        self.handle.client(number, process)
+    }
+
+    fn begin(&self, origin: std::time::Instant) {
+        self.simulation.iter().for_each(|simulation| simulation.begin_workload(origin));
+        self.log_settings.begin_workload(origin);
+    }
+
+    fn leader(&self) -> BoxFuture<'_, Option<Leader>> {
+        Box::pin(async { self.handle.leader(&BTreeSet::new()).await })
+    }
+
+    fn apply<'a>(
+        &'a mut self,
+        action: &'a Action,
+        fault: Option<u64>,
+        ends: &'a [u64],
+    ) -> BoxFuture<'a, Result<Applied, SystemError>> {
+        Box::pin(async move {
+            self.apply_and_report_effects(action, &KeptFaults::default(), fault, ends).await
+        })
+    }
+
+    fn apply_keeping<'a>(
+        &'a mut self,
+        action: &'a Action,
+        kept: &'a KeptFaults,
+        ends: &'a [u64],
+    ) -> BoxFuture<'a, Result<Applied, SystemError>> {
+        Box::pin(self.apply_and_report_effects(action, kept, None, ends))
+    }
+
+    fn took_effect(&self, mut faults: Vec<u64>) -> BoxFuture<'_, Vec<u64>> {
+        let impacts = self.impacts();
+        faults.retain(|fault| {
+            self.active.get(fault).is_some_and(|(action, _)| LinkImpact::any_of(action, &impacts))
+        });
+        Box::pin(async { faults })
+    }
+
+    fn take_findings(&self) -> Vec<Finding> {
+        if !self.links.impacts().is_empty() {
+            lock(&self.bypass).sample(&self.links);
+        }
+        let mut findings = Vec::new();
+        lock(&self.lives).retain(|life| {
+            let crash = |text| Finding::new(FindingKind::Crash, format!("{} {text}", life.node));
+            let crash = life.crash().map(crash);
+            let is_over = crash.is_some() || life.is_killed();
+            findings.extend(crash);
+            !is_over
+        });
+        findings
+    }
+
+    fn final_finding(&self, _stalled: Duration) -> Option<Finding> {
+        lock(&self.bypass).finding()
+    }
+
+    /// Checks only that the cluster is serving. Diverged replicas are detected later, by the final
+    /// reads.
+    fn settled<'a>(&'a self, _nodes: &'a BTreeSet<Node>) -> BoxFuture<'a, Result<(), Unsettled>> {
+        let leaderless = Unsettled { why: "no node is the leader".into(), state: 0 };
+        Box::pin(async { self.handle.is_serving().await.then_some(()).ok_or(leaderless) })
+    }
+
+    fn stop(self: Box<Self>) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            self.kill(&self.machines.keys().copied().collect()).await;
+            self.simulation.iter().for_each(|simulation| simulation.end());
+        })
+    }
+}

@@ -1,0 +1,181 @@
+//! Tests stores that are Rust libraries inside a test, without separate processes, a sandbox or root.
+//!
+//! Implement [`Embedded`] for a node. `rashomon::Test` runs a campaign against it, and [`InProcess`] is
+//! its [`System`] for a single run. Every node has its own tokio runtime, and reaches its peers through
+//! a [`Network`] or through TCP proxies. A panic in any task of a node is reported as a crash. Panics
+//! and `tracing` events go into the node's log.
+//!
+//! | fault | implementation |
+//! |---|---|
+//! | `partition`, `link` | in the [`Network`], and in the proxies, where a link is the set of connections that one node opens to another |
+//! | `pause` | the node's runtime is blocked; threads that the store has started keep running |
+//! | `kill` | the runtime is dropped, which cancels all tasks at their await points; destructors do run |
+
+mod bypass;
+mod cluster;
+mod context;
+mod log;
+mod network;
+mod nodes;
+mod runtime;
+mod tested;
+mod virtual_time;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::marker::PhantomData;
+use std::net::SocketAddr;
+use std::ops::RangeInclusive;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use crate::guarantees::Guarantees;
+use crate::operation::Operation;
+use crate::plan::{Hosting, Plan};
+use crate::retry::Attempt;
+use crate::run::run_dir::RunDir;
+use crate::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
+use rashomon_nemesis::{FaultKind, FaultKinds, Node};
+
+use cluster::EmbeddedCluster;
+use context::NodeContext;
+use log::Logging;
+pub use network::Network;
+#[doc(hidden)]
+pub use tested::{TestSettings, TestedStore};
+
+/// An error from starting a node.
+pub type StartError = Box<dyn std::error::Error + Send + Sync>;
+
+/// A running node of a store.
+pub trait Embedded: Send + Sync + Sized + 'static {
+    /// The name of the store.
+    const NAME: &str;
+    /// The operations that [`Self::perform`] supports. They determine which workloads can run.
+    const FUNCTIONS: &[&str] = &["read", "write", "cas"];
+    /// Whether the store has a leader.
+    const HAS_LEADER: bool = true;
+
+    /// Starts a node, for the first time or after a crash. Must not wait for other nodes.
+    fn start(setup: Setup) -> impl Future<Output = Result<Self, StartError>> + Send;
+
+    /// Performs `operation` once. The harness retries at other nodes, and drops the future at the
+    /// timeout. If the outcome is in doubt, return [`Attempt::Unsure`].
+    fn perform(&self, operation: &Operation) -> impl Future<Output = Attempt> + Send;
+
+    /// Returns the node's term if it is the leader. Needed only with [`Self::HAS_LEADER`].
+    fn leads(&self) -> Option<u64> {
+        None
+    }
+}
+
+/// The parameters for starting a node.
+#[derive(Clone, Debug)]
+pub struct Setup {
+    /// The node's identity.
+    pub node: Node,
+    /// The address on which a node that uses TCP must listen for its peers.
+    pub address: SocketAddr,
+    /// The address of the proxy through which this node reaches each peer. Every node has its own
+    /// proxies, so a node must not pass these addresses to other nodes.
+    pub peers: BTreeMap<Node, SocketAddr>,
+    /// The node's data directory, which survives crashes.
+    pub data: PathBuf,
+}
+
+/// All methods but [`nodes`](Self::nodes) panic unless they are called by a task of the node, such as
+/// [`Embedded::start`].
+impl Setup {
+    /// Returns all nodes in order, including this one.
+    pub fn nodes(&self) -> impl Iterator<Item = Node> + use<> {
+        let all: BTreeSet<Node> = self.peers.keys().copied().chain([self.node]).collect();
+        all.into_iter()
+    }
+
+    /// Returns a seed for the node's random numbers. It depends on the run's seed, and differs for
+    /// each node and each start.
+    pub fn seed(&self) -> u64 {
+        context().seed
+    }
+
+    /// Returns the node's connection to the other nodes.
+    ///
+    /// # Panics
+    /// If `E` is not the type that is being tested.
+    #[track_caller]
+    pub fn network<E: Embedded>(&self) -> Network<E> {
+        let context = context();
+        let nodes = context.nodes.upgrade().and_then(|nodes| nodes.downcast().ok());
+        Network::new(&nodes.expect("`network` needs the type of the node that is tested"), context)
+    }
+
+    /// Returns the node's value called `name`, which survives its crashes. It starts as the default,
+    /// and every change to it is durable at once.
+    ///
+    /// # Panics
+    /// If that value has another type.
+    #[track_caller]
+    pub fn disk<T: Default + Send + Sync + 'static>(&self, name: &str) -> Arc<T> {
+        let context = context();
+        let new = || Arc::new(T::default()) as _;
+        let value = lock(&context.machine.disks).entry(name.to_owned()).or_insert_with(new).clone();
+        value.downcast().expect("each name on a node's disk has one type")
+    }
+}
+
+#[track_caller]
+fn context() -> Arc<NodeContext> {
+    NodeContext::current().expect("only a node's own tasks can use its `Setup`")
+}
+
+/// A system under test whose nodes are values of type `E` in the current process. It is checked for
+/// linearizability, unless the test [`Plan`] specifies other guarantees.
+#[derive(Debug)]
+pub struct InProcess<E>(PhantomData<E>);
+
+impl<E> Default for InProcess<E> {
+    fn default() -> Self {
+        InProcess(PhantomData)
+    }
+}
+
+impl<E: Embedded> System for InProcess<E> {
+    fn name(&self) -> String {
+        E::NAME.into()
+    }
+
+    fn nodes(&self) -> (RangeInclusive<u16>, u16) {
+        (2..=9, 3)
+    }
+
+    fn hosting(&self) -> Hosting {
+        Hosting::Embedded
+    }
+
+    fn profile(&self, _nodes: u16) -> Result<Profile, Unsuitable> {
+        let faults = [FaultKind::Partition, FaultKind::Link, FaultKind::Pause, FaultKind::Kill];
+        Ok(Profile {
+            name: self.name(),
+            functions: E::FUNCTIONS,
+            faults: FaultKinds(faults.into()),
+            guarantees: Guarantees::linearizable(),
+            has_leader: E::HAS_LEADER,
+            changes_members: false,
+            hands_over: false,
+            retries_safe: false,
+            survives_disk_loss: false,
+            trusts_clocks: false,
+        })
+    }
+
+    fn start<'a>(
+        &'a self,
+        plan: &'a Plan,
+        directory: &'a RunDir,
+    ) -> BoxFuture<'a, Result<Box<dyn Cluster>, SystemError>> {
+        Box::pin(EmbeddedCluster::<E>::open(plan, directory, None, Logging::Full))
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

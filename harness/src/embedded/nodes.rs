@@ -1,0 +1,177 @@
+//! The nodes that are up, as clients and other nodes reach them.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use crate::operation::Operation;
+use crate::retry::Attempt;
+use crate::system::{BoxFuture, SystemError};
+use rashomon_nemesis::{MessageLink, Node};
+use tokio::runtime::Handle;
+use tokio::sync::mpsc::UnboundedSender;
+use tokio::task::JoinHandle;
+
+use super::context::NodeContext;
+use super::runtime::{Message, NodeRuntime};
+use super::{Embedded, lock};
+use crate::client::{
+    Connection, DatabaseApi, Endpoint, Endpoints, NODE_DOWN, NodeStatus, NotServing, SessionKind,
+    StatusResult, TIMEOUT,
+};
+
+/// A node that has started.
+pub(super) struct Process<E> {
+    pub(super) runtime: Arc<NodeRuntime>,
+    pub(super) node: Arc<E>,
+}
+
+impl<E: Embedded> Process<E> {
+    /// Kills the node. Returns once its tasks are dropped, and its ports and files are released.
+    /// A panic in a destructor is ignored, because the node is crashing anyway.
+    pub(super) async fn kill(self) {
+        let Process { runtime, node } = self;
+        let context = runtime.context.clone();
+        context.kill();
+        if runtime.is_virtual {
+            // Another thread would not be deterministic. A task that a destructor spawns must not run.
+            let handle = runtime.tokio().handle().clone();
+            let _entered = handle.enter();
+            context.catch_panic(|| drop((runtime, node)));
+            return;
+        }
+        let shut_down = move || {
+            let _entered = context.enter();
+            Arc::into_inner(runtime).into_iter().for_each(NodeRuntime::shut_down);
+            drop(node);
+        };
+        let _ = tokio::task::spawn_blocking(shut_down).await;
+    }
+}
+
+/// What is needed to call a node, without a lock.
+pub(super) struct Target<E> {
+    node: Arc<E>,
+    runtime: Handle,
+    pub(super) context: Arc<NodeContext>,
+    inbox: UnboundedSender<Message>,
+    is_paused: bool,
+}
+
+impl<E: Embedded> Target<E> {
+    /// Runs `receive` on the node, after all earlier messages.
+    pub(super) fn deliver(self, receive: impl FnOnce(&E) + Send + 'static) {
+        let Target { node, context, inbox, .. } = self;
+        let _ = inbox.send(Box::new(move || _ = context.catch_panic(|| receive(&node))));
+    }
+
+    /// Spawns a task on the node.
+    pub(super) fn spawn<F>(self, task: impl FnOnce(Arc<E>) -> F) -> NodeTask<F::Output>
+    where
+        F: Future<Output: Send + 'static> + Send + 'static,
+    {
+        NodeTask { handle: self.runtime.spawn(task(self.node)), context: self.context }
+    }
+}
+
+pub(super) struct NodeTask<T> {
+    handle: JoinHandle<T>,
+    context: Arc<NodeContext>,
+}
+
+impl<T> NodeTask<T> {
+    /// Returns the task's result, or `None` if it panics or its node is killed.
+    pub(super) async fn join(&mut self) -> Option<T> {
+        // A runtime drops its tasks in an order that depends on their IDs, which all threads share.
+        // The notification comes first, and wakes those who wait in a deterministic order.
+        let joined = tokio::select! {
+            biased;
+            joined = &mut self.handle => joined,
+            () = self.context.killed.notified() => return None,
+        };
+        if let Some(error) = joined.as_ref().err().filter(|error| error.is_panic()) {
+            // The user may have replaced the hook that records panics.
+            self.context.set_crash(format!("panicked: {error}"));
+        }
+        joined.ok()
+    }
+}
+
+pub(super) struct Nodes<E> {
+    pub(super) processes: Mutex<BTreeMap<Node, Process<E>>>,
+    /// The links for messages, by sender and receiver. Each node also has one to itself.
+    pub(super) links: BTreeMap<(Node, Node), Mutex<MessageLink>>,
+}
+
+impl<E> Nodes<E> {
+    /// Returns `node`, unless it is down.
+    pub(super) fn target(&self, node: Node) -> Option<Target<E>> {
+        lock(&self.processes).get(&node).map(|Process { runtime, node }| Target {
+            node: node.clone(),
+            runtime: runtime.tokio().handle().clone(),
+            context: runtime.context.clone(),
+            inbox: runtime.inbox.clone(),
+            is_paused: runtime.is_paused(),
+        })
+    }
+}
+
+/// The clients' view of the nodes.
+pub(super) struct Api<E>(pub(super) Arc<Nodes<E>>);
+
+impl<E: Embedded> DatabaseApi for Api<E> {
+    fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, StatusResult> {
+        let running = self.0.target(endpoint.node).filter(|target| !target.is_paused);
+        let status = running.and_then(|target| {
+            // In virtual time, each runtime has its own clock.
+            let _entered = target.runtime.enter();
+            let term = target.context.catch_panic(|| target.node.leads())?;
+            Some(NodeStatus { leads: term.is_some(), term: term.unwrap_or(0), index: 0 })
+        });
+        Box::pin(async move { status.ok_or_else(|| NotServing::silent("it is down or paused")) })
+    }
+
+    fn connect(
+        &self,
+        _home: Endpoint,
+        _endpoints: &Endpoints,
+    ) -> Result<Box<dyn Connection>, SystemError> {
+        Ok(Box::new(Api(self.0.clone())))
+    }
+
+    fn has_log_position(&self, _status: &NodeStatus) -> bool {
+        false
+    }
+
+    fn has_leader(&self) -> bool {
+        E::HAS_LEADER
+    }
+}
+
+impl<E: Embedded> Connection for Api<E> {
+    fn session(&mut self, _endpoint: Endpoint) -> SessionKind {
+        SessionKind::AtNode
+    }
+
+    fn send<'a>(
+        &'a mut self,
+        endpoint: Endpoint,
+        operation: &'a Operation,
+        timeout: Duration,
+    ) -> BoxFuture<'a, Attempt> {
+        Box::pin(async move {
+            let Some(target) = self.0.target(endpoint.node) else {
+                return Attempt::Elsewhere { leader: None, why: NODE_DOWN.into() };
+            };
+            let operation = operation.clone();
+            let mut task = target.spawn(async move |node| node.perform(&operation).await);
+            let result = tokio::time::timeout(timeout, task.join()).await;
+            task.handle.abort();
+            match result {
+                Ok(Some(attempt)) => attempt,
+                Ok(None) => Attempt::Unsure("the node was killed, or panicked".into()),
+                Err(_) => Attempt::Unsure(TIMEOUT.into()),
+            }
+        })
+    }
+}

@@ -1,0 +1,192 @@
+//! Runs the harness and embedded nodes in virtual time, on one thread.
+//!
+//! Each has its own tokio runtime with a paused clock, so that a node can be killed with all of its
+//! tasks. The runtimes take turns, and each advances by one [`TICK`].
+
+use std::pin::pin;
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use crate::system::Pace;
+use futures_util::stream::{FuturesUnordered, StreamExt};
+use rashomon_nemesis::Node;
+use tokio::runtime::Builder;
+
+use super::lock;
+use super::log::NodeLog;
+use super::runtime::NodeRuntime;
+
+/// The resolution of tokio's timers.
+const TICK: Duration = Duration::from_millis(1);
+/// The number of ticks for which [`Pace::RealAtFirst`] waits.
+const FIRST_TICKS: u32 = 500;
+/// The real time after which a tick counts as blocked, in seconds.
+const BLOCKED_SECONDS: u32 = 20;
+/// Parts of tokio's panics about what a paused runtime lacks, each with its meaning.
+const UNSUPPORTED: [(&str, &str); 2] = [
+    ("IO is disabled", "opens a real socket; use `setup.network()`"),
+    ("multi-threaded runtime", "needs a multi-threaded runtime; avoid `block_in_place`"),
+];
+
+/// The reason why a store cannot run in virtual time.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Obstacle {
+    #[error("{0} {1}")]
+    Unsupported(Node, &'static str),
+    #[error("{0} waits for a thread; do that work in a task, or with `spawn_blocking`")]
+    Thread(Node),
+    #[error(
+        "a node has blocked for {BLOCKED_SECONDS} s; look for a deadlock, a blocking call, an endless \
+         `spawn_blocking`, or a loop that never sleeps"
+    )]
+    Blocked,
+    #[error(transparent)]
+    Io(#[from] std::io::Error),
+}
+
+/// Returns the builder of a runtime with virtual time, and without sockets.
+#[cfg_attr(not(tokio_unstable), expect(unused_variables))]
+pub(super) fn paused_runtime(seed: u64) -> Builder {
+    let mut builder = Builder::new_current_thread();
+    builder.enable_time().start_paused(true);
+    #[cfg(tokio_unstable)]
+    builder.rng_seed(tokio::runtime::RngSeed::from_bytes(&seed.to_le_bytes()));
+    builder
+}
+
+/// The runtimes of one run.
+#[derive(Debug, Default)]
+pub(super) struct Simulation {
+    /// Each node's runtime, and the tick that its clock has reached.
+    nodes: Mutex<Vec<(Weak<NodeRuntime>, u32)>>,
+    logs: Mutex<Vec<Weak<NodeLog>>>,
+    ticks: AtomicU32,
+    /// The time of the harness's clock before the first tick.
+    epoch: OnceLock<Instant>,
+    /// The tick at which the workload began.
+    workload_start: OnceLock<u32>,
+    /// Whether the nodes have been stopped, so that only the check remains.
+    is_over: AtomicBool,
+}
+
+impl Simulation {
+    /// Runs the future that `start` returns on a new thread, beside the nodes that it adds. A thread
+    /// that is blocked is abandoned, and its nodes' logs are saved.
+    pub(super) fn run<F: Future<Output: Send + 'static>>(
+        seed: u64,
+        pace: Pace,
+        start: impl FnOnce(Arc<Simulation>) -> F + Send + 'static,
+    ) -> Result<F::Output, Obstacle> {
+        let simulation = Arc::new(Simulation::default());
+        let (is_running, running) = mpsc::channel::<()>();
+        let shared = simulation.clone();
+        let thread = thread::Builder::new().name("simulation".into()).spawn(move || {
+            let _is_running = is_running;
+            shared.drive(seed, pace, start(shared.clone()))
+        })?;
+        // Counting the waits, instead of reading a clock, leaves out a suspension of the machine.
+        let mut idle_seconds = 0;
+        let mut last_tick = 0;
+        while running.recv_timeout(Duration::from_secs(1)) == Err(RecvTimeoutError::Timeout) {
+            let tick = simulation.ticks.load(Relaxed);
+            let is_idle = tick == last_tick && !simulation.is_over.load(Relaxed);
+            idle_seconds = if is_idle { idle_seconds + 1 } else { 0 };
+            last_tick = tick;
+            if idle_seconds == BLOCKED_SECONDS {
+                lock(&simulation.logs).iter().filter_map(Weak::upgrade).for_each(|log| log.save());
+                return Err(Obstacle::Blocked);
+            }
+        }
+        thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    }
+
+    pub(super) fn add(&self, runtime: &Arc<NodeRuntime>) {
+        lock(&self.logs).push(Arc::downgrade(&runtime.context.machine.log));
+        lock(&self.nodes).push((Arc::downgrade(runtime), 0));
+    }
+
+    /// Notes that the workload begins at `origin` on the harness's clock.
+    pub(super) fn begin_workload(&self, origin: Instant) {
+        let elapsed = self.epoch.get().map(|epoch| origin - *epoch).unwrap_or_default();
+        self.workload_start.get_or_init(|| (elapsed.as_nanos() / TICK.as_nanos()) as u32);
+    }
+
+    /// Returns the time since the workload began, if it has.
+    pub(super) fn workload_time(&self) -> Option<Duration> {
+        let start = self.workload_start.get()?;
+        Some(TICK * self.ticks.load(Relaxed).saturating_sub(*start))
+    }
+
+    pub(super) fn end(&self) {
+        self.is_over.store(true, Relaxed);
+    }
+
+    fn drive<F: Future>(&self, seed: u64, pace: Pace, run: F) -> Result<F::Output, Obstacle> {
+        let harness = paused_runtime(seed).build()?;
+        self.epoch
+            .get_or_init(|| harness.block_on(async { tokio::time::Instant::now().into_std() }));
+        // The set polls `run` only when that is woken, and not twice in every tick. Tokio would
+        // lose the wake-up of a future that exhausts its budget just as `block_on` returns.
+        let mut run = FuturesUnordered::from_iter([tokio::task::unconstrained(run)]);
+        let mut run = pin!(run.select_next_some());
+        while !self.is_over.load(Relaxed) {
+            if let Ok(output) =
+                harness.block_on(async { tokio::time::timeout(TICK, &mut run).await })
+            {
+                return Ok(output);
+            }
+            let tick = self.ticks.fetch_add(1, Relaxed) + 1;
+            self.advance_nodes(tick)?;
+            let is_early =
+                self.workload_start.get().is_some_and(|start| tick < start + FIRST_TICKS);
+            if pace == Pace::Real || pace == Pace::RealAtFirst && is_early {
+                self.wait_in_real_time()?;
+            }
+        }
+        Ok(harness.block_on(run))
+    }
+
+    /// Runs each node that is not paused until its clock reaches `tick`.
+    // Inlining compiles this in the test's crate, which may be the only one that is optimised.
+    #[inline]
+    fn advance_nodes(&self, tick: u32) -> Result<(), Obstacle> {
+        let mut nodes = lock(&self.nodes);
+        nodes.retain(|(runtime, _)| runtime.strong_count() > 0);
+        for (runtime, clock) in nodes.iter_mut() {
+            let Some(runtime) = runtime.upgrade().filter(|node| !node.is_paused()) else {
+                continue;
+            };
+            // The clock of a node that was paused or down jumps ahead.
+            let missed = tick - std::mem::replace(clock, tick) - 1;
+            let entered = runtime.context.enter();
+            runtime.tokio().block_on(async {
+                if missed > 0 {
+                    tokio::time::advance(TICK * missed).await;
+                }
+                tokio::time::sleep(TICK).await;
+            });
+            drop(entered);
+            let Some(panic) = runtime.context.crash() else { continue };
+            if let Some((_, meaning)) = UNSUPPORTED.iter().find(|(text, _)| panic.contains(text)) {
+                return Err(Obstacle::Unsupported(runtime.context.node, meaning));
+            }
+        }
+        Ok(())
+    }
+
+    /// Sleeps for one tick. Only another thread can wake a task in that time.
+    fn wait_in_real_time(&self) -> Result<(), Obstacle> {
+        let woken = |runtime: &NodeRuntime| runtime.tokio().metrics().global_queue_depth();
+        let nodes = lock(&self.nodes);
+        let runtimes = nodes.iter().filter_map(|(runtime, _)| runtime.upgrade());
+        let before: Vec<_> = runtimes.map(|runtime| (woken(&runtime), runtime)).collect();
+        thread::sleep(TICK);
+        match before.iter().find(|(tasks, runtime)| woken(runtime) > *tasks) {
+            Some((_, runtime)) => Err(Obstacle::Thread(runtime.context.node)),
+            None => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,67 @@
+//! Minimises one simulated run of a campaign, and stores the result.
+
+use std::io;
+use std::path::Path;
+
+use rashomon_campaign::runner::minimised::{DIRECTORY, describe, replay_command};
+use rashomon_campaign::runner::{Failure, MinimisingTask};
+use rashomon_harness::campaign::{Minimised, MinimisedRun};
+use rashomon_harness::text_file;
+use rashomon_simulator::scenario::ScenarioFile;
+use rashomon_simulator::shorten::shorten;
+use rashomon_simulator::verdict::run_scenario;
+use rashomon_simulator::{RecordOptions, Scenario, Settings, Stores};
+
+use super::save_report;
+use crate::output;
+
+pub(super) fn minimise(
+    settings: &Settings,
+    task: &MinimisingTask<'_>,
+) -> Option<Result<MinimisedRun, Failure>> {
+    let record = &task.line.record;
+    let evidence = task.line.evidence.as_ref()?;
+    let scenario = Scenario::generate(record.seed, settings);
+    let short = shorten(&scenario, evidence, task.budget, task.is_stopped)?;
+    // An interrupted result would depend on timing, and a resumed campaign would keep it.
+    if (task.is_stopped)() {
+        return None;
+    }
+    let file = task.directory.join(DIRECTORY).join(format!("{}.toml", task.name));
+    let violation = evidence.identifying_signature()?.clone();
+    let operations = short.scenario.operations.operations().len();
+    let mut run = run_scenario(&Stores, short.scenario, RecordOptions::NOTHING).ok()?;
+    run.judged.results.reproduce = replay_command(&file);
+    let described = describe(&run.judged.results, &record.cell, &violation);
+    let nodes = Some(run.scenario.nodes).filter(|nodes| *nodes != scenario.nodes);
+    let result = Minimised {
+        cell: record.cell.clone(),
+        seed: record.seed,
+        violation,
+        steps: short.faults,
+        needs: short.kinds,
+        operations,
+        is_minimal: short.is_minimal,
+        command: replay_command(&file),
+    };
+    let result = MinimisedRun::new(result, &described, nodes);
+    let saved =
+        save_report(&mut run, task.directory, &(task.name.to_owned() + MinimisedRun::SUFFIX));
+    let saved = saved.and_then(|()| Ok(save(&result, &run.scenario, &file, task.directory)?));
+    let failed = |error| format!("cannot write {}: {error}", file.display()).into();
+    Some(saved.map(|()| result).map_err(failed))
+}
+
+/// Writes `scenario` to `file`, and `result` beside it.
+fn save(
+    result: &MinimisedRun,
+    scenario: &Scenario,
+    file: &Path,
+    directory: &Path,
+) -> io::Result<()> {
+    output::create_directory_inside(directory, DIRECTORY)?;
+    let writer = std::process::id().to_string();
+    let text = ScenarioFile::text(scenario);
+    text_file::replace(file, &writer, text.as_bytes())?;
+    text_file::replace(&file.with_extension("json"), &writer, &serde_json::to_vec_pretty(result)?)
+}

@@ -1,0 +1,96 @@
+//! Connects the campaign runner to the simulator.
+
+mod minimised;
+
+use std::path::Path;
+
+use rashomon_campaign::runner::{
+    Failure, MinimisingTask, Observer, SimulatedJob, record_with_error, record_with_verdict,
+};
+use rashomon_harness::campaign::{Cell, Ending, MinimisedRun, Record, Signature};
+use rashomon_harness::judge::Judged;
+use rashomon_harness::plan::Plan;
+use rashomon_harness::run::run_dir::RunDir;
+use rashomon_harness::shell::quote;
+use rashomon_harness::triage::Line;
+use rashomon_report::save;
+use rashomon_simulator::campaign::simulate;
+use rashomon_simulator::environment::simulated_kinds_of;
+use rashomon_simulator::verdict::{CheckedRun, run_seed};
+use rashomon_simulator::{RecordOptions, Settings, Stores};
+
+use crate::output;
+
+/// A campaign's job with these settings.
+pub(crate) struct Simulated(pub(crate) Settings);
+
+impl SimulatedJob for Simulated {
+    fn run(&self, cell: &Cell, seed: u64) -> Line {
+        let (run, mut evidence) = match simulate(&self.0, seed) {
+            Ok(simulated) => simulated,
+            Err(error) => {
+                return record_with_error(cell, seed, Ending::Bug, &error, &self.0.command(seed))
+                    .into();
+            }
+        };
+        let mut record = record_with_verdict(cell, &run.judged.results);
+        run.add_environment_to(evidence.measures_mut());
+        evidence.measures_mut().supported = Some(simulated_kinds_of(&self.0.profile));
+        if let Some(breach) = &run.recorded.breach {
+            record.kind = Some(Signature::invariant(breach.invariant));
+        }
+        Line { record, evidence: Some(evidence) }
+    }
+
+    fn save_report(&self, seed: u64, directory: &Path, name: &str) -> Result<(), Failure> {
+        save_report(&mut run_seed(&self.0, seed, RecordOptions::NOTHING)?, directory, name)
+    }
+
+    fn minimise(&self, task: &MinimisingTask<'_>) -> Option<Result<MinimisedRun, Failure>> {
+        minimised::minimise(&self.0, task)
+    }
+}
+
+/// Simulates a hunt's `plan`, and passes the result to `review`. Saves a failed run in `directory`.
+pub(crate) fn simulate_plan(
+    cell: &Cell,
+    plan: &Plan,
+    review: &mut dyn FnMut(&Judged),
+    directory: &Path,
+    observer: &dyn Observer,
+) -> Record {
+    let mut run = match rashomon_simulator::hunt::simulate(plan) {
+        Ok(run) => run,
+        Err(error) => return record_with_error(cell, plan.seed, Ending::Bug, &error, ""),
+    };
+    review(&run.judged);
+    let mut record = record_with_verdict(cell, &run.judged.results);
+    record.seconds = run.recorded.virtual_ns as f64 / 1e9;
+    if record.ending != Ending::Valid {
+        match save_simulated_run(&mut run, directory) {
+            Ok(directory) => record.run = Some(directory.name()),
+            Err(error) => observer.save_failed(&error.to_string()),
+        }
+    }
+    record.command = run.judged.results.reproduce;
+    record
+}
+
+/// Writes the files and the report of `run` into a new directory in `parent`.
+fn save_simulated_run(run: &mut CheckedRun, parent: &Path) -> Result<RunDir, Failure> {
+    let directory = run.write(parent)?;
+    let scenario = directory.path().join("scenario.toml");
+    run.judged.results.reproduce = format!("rashomon sim --scenario {}", quote(scenario.display()));
+    save(&run.judged, &directory)?;
+    Ok(directory)
+}
+
+/// Writes the files and the report of `run` into the subdirectory `name` of `directory`.
+fn save_report(run: &mut CheckedRun, directory: &Path, name: &str) -> Result<(), Failure> {
+    run.add_messages(&Stores)?;
+    output::create_directory_inside(directory, name)?;
+    let place = RunDir::open(directory.join(name));
+    run.write_into(&place)?;
+    save(&run.judged, &place)?;
+    Ok(())
+}
