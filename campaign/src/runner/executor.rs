@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -28,13 +28,13 @@ pub struct CampaignExecutor<'a> {
     pub(super) jobs: &'a [Job],
     pub(super) limits: CampaignLimits,
     pub(super) environment: Environment<'a>,
-    known: KnownIssues,
+    pub(super) known: KnownIssues,
     /// The log lines that valid runs have had.
     pub(super) ordinary: Ordinary,
     /// Whether any run has found a violation that is not a known issue.
     has_violation: AtomicBool,
-    /// Whether any run could not be executed.
-    has_error: AtomicBool,
+    /// The number of runs that could not be executed.
+    errors: AtomicU32,
     pub(super) delays: ObservedDelays,
     /// Whether a run in virtual time has waited in real time, to see if its nodes use threads.
     pub(super) has_looked_for_threads: AtomicBool,
@@ -76,7 +76,7 @@ impl<'a> CampaignExecutor<'a> {
             known,
             ordinary: Ordinary::default(),
             has_violation: AtomicBool::new(false),
-            has_error: AtomicBool::new(false),
+            errors: AtomicU32::new(0),
             delays: ObservedDelays::default(),
             has_looked_for_threads: AtomicBool::new(false),
             virtual_run_time: OnceLock::new(),
@@ -130,7 +130,7 @@ impl<'a> CampaignExecutor<'a> {
             self.known.waive(&mut line, &directories);
             observer.run_finished(&line.record);
             self.has_violation.fetch_or(is_violation(&line), Ordering::Relaxed);
-            self.has_error.fetch_or(!line.record.ending.is_verdict(), Ordering::Relaxed);
+            self.errors.fetch_add(u32::from(!line.record.ending.is_verdict()), Ordering::Relaxed);
             lines.push(line);
         };
         let run =
@@ -162,7 +162,7 @@ impl<'a> CampaignExecutor<'a> {
             |job: &Job| matches!(&job.work, JobKind::Hunt(hunter) if hunter.is_finished());
         is_past_deadline
             || self.limits.until_violation && self.has_violation.load(Ordering::Relaxed)
-            || self.limits.until_error && self.has_error.load(Ordering::Relaxed)
+            || self.limits.errors_max.is_some_and(|max| self.errors.load(Ordering::Relaxed) >= max)
             || self.is_stopped()
             || self.jobs.iter().any(is_finished_hunt)
     }

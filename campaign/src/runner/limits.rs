@@ -31,8 +31,8 @@ pub struct CampaignLimits {
     pub deadline: Option<Instant>,
     /// Whether the campaign stops at the first violation.
     pub until_violation: bool,
-    /// Whether it stops at the first run that cannot be executed, because the others would fail alike.
-    pub until_error: bool,
+    /// It also stops once this many runs could not be executed.
+    pub errors_max: Option<u32>,
     /// Whether a violation in virtual time is repeated and minimised.
     pub repeats_violations: bool,
     /// Maximum number of attempts for a run that hits an infrastructure failure.
@@ -55,7 +55,7 @@ impl CampaignLimits {
             jobs,
             deadline: None,
             until_violation: false,
-            until_error: false,
+            errors_max: None,
             repeats_violations: true,
             tries: 3,
             keep_valid: false,
@@ -75,7 +75,7 @@ impl CampaignLimits {
             jobs,
             deadline: None,
             until_violation: false,
-            until_error: false,
+            errors_max: None,
             repeats_violations: true,
             tries: 2,
             keep_valid: false,

@@ -10,12 +10,14 @@ use std::time::Instant;
 use std::{fmt, fs};
 
 use rashomon_checker::verdict::{FindingKind, VerdictKind};
+use rashomon_harness::campaign::{Cell, Ending, Record};
 use rashomon_harness::plan::Plan;
 use rashomon_harness::results::Results;
 use rashomon_harness::run::live::with_causes;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::run::{Finished, RunnerError};
 use rashomon_harness::system::{Pace, System, VirtualRun, VirtualTime};
+use rashomon_harness::triage::{Evidence, Line};
 
 use super::CampaignExecutor;
 
@@ -23,6 +25,8 @@ use super::CampaignExecutor;
 const IDENTICAL_RUNS: usize = 2;
 /// The number of repetitions from which the rate of any other violation is measured.
 const RATE_RUNS: usize = 5;
+/// The number of those in which it must recur, so that as many runs in real time can refute it.
+const FREQUENT_RUNS: usize = 3;
 
 /// What the repetitions of a violation showed.
 #[derive(Clone, Debug)]
@@ -45,7 +49,7 @@ impl fmt::Display for Repeated {
                 f,
                 "not deterministic: {violations} of {RATE_RUNS} more runs had a violation. The usual \
                  causes are a generator without `setup.seed()`, iteration over a `HashMap`, \
-                 `tokio::select!` without `biased`, `watch`, `spawn_blocking`, and `std::time`"
+                 `tokio::select!` without `biased`, `watch`, and `std::time`"
             ),
             Repeated::Failed(error) => write!(f, "not repeated, because of: {error}"),
         }
@@ -87,7 +91,7 @@ impl CampaignExecutor<'_> {
         let finished =
             runs.execute(directory, VirtualRun { pace, has_full_logs, ..runs.settings })?;
         let results = &finished.judged.results;
-        if results.verdict == VerdictKind::Violation && self.limits.repeats_violations {
+        if self.limits.repeats_violations && self.has_new_violation(results, directory) {
             self.virtual_run_time.get_or_init(|| started.elapsed());
             let repeat = AssertUnwindSafe(|| runs.repeat_violation(directory, results));
             let repeated = match catch_unwind(repeat) {
@@ -102,6 +106,18 @@ impl CampaignExecutor<'_> {
             all.insert(directory.name(), repeated);
         }
         Ok(finished)
+    }
+
+    /// Returns whether the run in `directory` has a violation that is not a known issue.
+    fn has_new_violation(&self, results: &Results, directory: &RunDir) -> bool {
+        if results.verdict != VerdictKind::Violation {
+            return false;
+        }
+        let mut record = Record::of(&Cell::of(&results.plan), results);
+        record.run = Some(directory.name());
+        let mut line = Line { record, evidence: Some(Evidence::of_run(results, directory)) };
+        self.known.waive(&mut line, &[self.directory.to_owned()]);
+        line.record.ending == Ending::Violation
     }
 }
 
@@ -151,10 +167,9 @@ impl VirtualRuns<'_> {
                 break;
             }
         }
-        let is_only_late = is_only_late(results);
-        // One run says nothing about a wrong result that recurs only sometimes.
-        let must_recur = is_only_late || violations == RATE_RUNS || is_deterministic;
-        if must_recur && !self.recurs_in_real_time(is_deterministic || is_only_late)? {
+        // A rare failure may stay away from the runs in real time by chance.
+        let must_recur = is_deterministic || violations >= FREQUENT_RUNS;
+        if must_recur && !self.recurs_in_real_time(is_deterministic)? {
             return Err(RunnerError::NeedsRealTime(format!(
                 "a failure did not recur at the speed of real time, so a node may depend on a thread \
                  or on `std::time`; use `tokio::time`. The failure was: {}",
@@ -167,10 +182,10 @@ impl VirtualRuns<'_> {
         })
     }
 
-    /// Returns whether the plan has a violation at the speed of real time. Unless one run
-    /// `is_conclusive`, several are tried.
-    fn recurs_in_real_time(&self, is_conclusive: bool) -> Result<bool, RunnerError> {
-        for _ in 0..if is_conclusive { 1 } else { RATE_RUNS } {
+    /// Returns whether the plan has a violation at the speed of real time. Unless its seed
+    /// `is_deterministic`, several runs are tried.
+    fn recurs_in_real_time(&self, is_deterministic: bool) -> Result<bool, RunnerError> {
+        for _ in 0..if is_deterministic { 1 } else { RATE_RUNS } {
             if self.repeat(Pace::Real)?.0 {
                 return Ok(true);
             }

@@ -18,6 +18,9 @@ use crate::runner::jobs::{
 };
 use crate::runner::{CampaignSettings, Failure};
 
+/// The number of runs that cannot be executed after which the others would probably fail alike.
+const ERRORS_MAX: u32 = 3;
+
 /// The options of a test. Apart from `once`, they mean the same as in `rashomon campaign`.
 #[derive(Clone, Debug, Parser)]
 #[command(no_binary_name = true, disable_help_flag = true)]
@@ -63,7 +66,7 @@ impl Arguments {
             self.known.as_deref().map(KnownIssues::read).transpose()?.unwrap_or_default();
         let limits = &mut settings.limits;
         limits.until_violation = true;
-        limits.until_error = true;
+        limits.errors_max = Some(ERRORS_MAX);
         limits.keep_valid = self.keep_valid;
         limits.recovery_timeout = self.plan.recovery.timeout;
         if self.once {

@@ -28,6 +28,8 @@ use crate::client::{ClusterHandle, Endpoint};
 
 /// Time allowed for the first election.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(120);
+/// Virtual time allowed for a node to start again.
+const RESTART_TIMEOUT: Duration = Duration::from_secs(60);
 /// The address of a node that has no socket.
 const NO_ADDRESS: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 
@@ -144,10 +146,26 @@ impl<E: Embedded> EmbeddedCluster<E> {
             lock(&self.bypass).add(node, address, RuntimeSockets::of_current_runtime());
             Setup { node, address, peers: self.links.peers(node).collect(), data }
         };
-        let started = runtime.tokio().spawn(async { E::start(setup).await }).await?;
+        let starting = runtime.tokio().spawn(async { E::start(setup).await });
         // In real time, another program may have taken the port, or a thread may still hold a lock.
-        if let (Err(error), Some(_)) = (&started, &self.simulation) {
-            runtime.context.set_crash(format!("cannot start again: {error}"));
+        if !self.simulation.as_ref().is_some_and(|simulation| simulation.has_begun()) {
+            return Ok(Process { node: Arc::new(starting.await??), runtime });
+        }
+        let Ok(started) = tokio::time::timeout(RESTART_TIMEOUT, starting).await else {
+            let message = format!(
+                "{node} hangs when it starts again: `start` has not returned for {} s, and must not \
+                 wait for other nodes",
+                RESTART_TIMEOUT.as_secs()
+            );
+            runtime.context.set_failure(Finding::new(FindingKind::NotRecovered, &message));
+            return Err(message.into());
+        };
+        let started = started?;
+        if let Err(error) = &started {
+            // The second line identifies the crash, as in a process's log.
+            runtime
+                .context
+                .set_crash(&format!("cannot start again: {error}\nfatal error: {error}"));
         }
         Ok(Process { runtime, node: Arc::new(started?) })
     }
@@ -189,7 +207,11 @@ impl<E: Embedded> EmbeddedCluster<E> {
                 observed: String::new(),
             })
         };
-        Ok(Applied { ended: ends.iter().filter_map(ended).collect(), ..applied })
+        let ended = ends.iter().filter_map(ended).collect();
+        if let Some(simulation) = &self.simulation {
+            simulation.set_faults(self.active.values().map(|(action, _)| action));
+        }
+        Ok(Applied { ended, ..applied })
     }
 
     async fn apply_action(
@@ -285,8 +307,7 @@ impl<E: Embedded> Cluster for EmbeddedCluster<E> {
         }
         let mut findings = Vec::new();
         lock(&self.lives).retain(|life| {
-            let crash = |text| Finding::new(FindingKind::Crash, format!("{} {text}", life.node));
-            let crash = life.crash().map(crash);
+            let crash = life.crash().cloned();
             let is_over = crash.is_some() || life.is_killed();
             findings.extend(crash);
             !is_over

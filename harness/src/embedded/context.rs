@@ -11,6 +11,7 @@ use std::panic::{self, AssertUnwindSafe, PanicHookInfo};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, Once, OnceLock, Weak};
 
+use rashomon_checker::verdict::{Finding, FindingKind};
 use rashomon_nemesis::Node;
 use tokio::sync::Notify;
 use tracing::Dispatch;
@@ -63,8 +64,8 @@ pub(super) struct NodeContext {
     pub(super) machine: Arc<Machine>,
     /// The cluster's [`Nodes`](super::nodes::Nodes).
     pub(super) nodes: Weak<dyn Any + Send + Sync>,
-    /// A description of the first panic, or of a failed restart.
-    crash: OnceLock<String>,
+    /// The first panic, or a failed restart.
+    crash: OnceLock<Finding>,
     /// The places at which the node has panicked.
     panics: Mutex<BTreeSet<String>>,
     is_killed: AtomicBool,
@@ -84,8 +85,8 @@ impl NodeContext {
             panic::set_hook(Box::new(move |info| match NodeContext::current() {
                 Some(context) if is_abort(info) => {
                     // Neither the log nor Cargo's capture survives this.
-                    let crash = context.crash().unwrap_or("was being killed");
-                    let _ = writeln!(io::stderr(), "aborting, after {} {crash}", context.node);
+                    let crash = context.crash().map_or("a kill", |crash| &crash.message);
+                    let _ = writeln!(io::stderr(), "{} aborts, after: {crash}", context.node);
                     earlier(info);
                 }
                 Some(context) => context.record_panic(info),
@@ -136,17 +137,22 @@ impl NodeContext {
     pub(super) fn catch_panic<T>(self: &Arc<Self>, function: impl FnOnce() -> T) -> Option<T> {
         let _entered = self.enter();
         let result = panic::catch_unwind(AssertUnwindSafe(function));
-        result.inspect_err(|_| self.set_crash("panicked".into())).ok()
+        result.inspect_err(|_| self.set_crash("panicked")).ok()
     }
 
-    pub(super) fn set_crash(&self, description: String) {
+    /// Records that the node has crashed. `description` continues a sentence about the node.
+    pub(super) fn set_crash(&self, description: &str) {
+        self.set_failure(Finding::new(FindingKind::Crash, format!("{} {description}", self.node)));
+    }
+
+    pub(super) fn set_failure(&self, finding: Finding) {
         if !self.is_killed() {
-            let _ = self.crash.set(description);
+            let _ = self.crash.set(finding);
         }
     }
 
-    pub(super) fn crash(&self) -> Option<&str> {
-        self.crash.get().map(String::as_str)
+    pub(super) fn crash(&self) -> Option<&Finding> {
+        self.crash.get()
     }
 
     /// Logs the first panic at each place, and records the node's crash. A node that is being killed may panic.
@@ -161,9 +167,10 @@ impl NodeContext {
         let backtrace = backtrace.filter(|trace| trace.status() == BacktraceStatus::Captured);
         let frames = backtrace.map(|trace| trace.to_string()).unwrap_or_default();
         log.write_panic(format_args!("panicked{location}: {message}\n{frames}"));
-        // A campaign's summary shows only the first line.
+        // A summary shows only the first line. The others identify the panic, as in a process's log.
         let first_line = message.lines().next().unwrap_or_default();
-        self.set_crash(format!("panicked{location}: {first_line}\n{message}"));
+        let report = format!("thread '{}' panicked{location}:\n{message}", self.node);
+        self.set_crash(&format!("panicked{location}: {first_line}\n{report}"));
     }
 }
 

@@ -19,6 +19,7 @@ mod network;
 mod nodes;
 mod runtime;
 mod tested;
+mod turn;
 mod virtual_time;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -7,7 +7,7 @@ use std::{fmt, io};
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use rashomon_nemesis::Node;
+use rashomon_nemesis::{MessageLink, Node};
 use tokio::sync::oneshot;
 use tracing::Level;
 
@@ -19,6 +19,9 @@ use super::{Embedded, lock};
 const LOSS_DELAY_MAX_MS: u64 = 500;
 /// The target of the log lines about messages.
 const LOG_TARGET: &str = "rashomon::network";
+
+/// Runs when a message arrives.
+type Delivery = Box<dyn FnOnce() + Send>;
 
 /// One node's connection to the nodes of type `E`, from [`Setup::network`](super::Setup::network).
 ///
@@ -50,11 +53,13 @@ impl<E: Embedded> Network<E> {
     #[track_caller]
     pub fn send<R>(&self, to: Node, receive: impl FnOnce(&E) -> R + Clone + Send + 'static) {
         let envelope = Envelope::new("message", &self.sender, to, Location::caller());
-        self.transmit(envelope, |target| target.deliver(|peer| drop(receive(peer))));
+        self.transmit(envelope, MessageLink::send, |target| {
+            target.deliver(|peer| drop(receive(peer)))
+        });
     }
 
-    /// Sends a request: runs `handle` on the node `to`, and returns its result. Requests are handled
-    /// concurrently, in no fixed order. Dropping the future does not withdraw the request.
+    /// Sends a request: runs `handle` on the node `to`, and returns its result. Requests and responses
+    /// may overtake each other, and are handled concurrently. Dropping the future does not withdraw the request.
     ///
     /// # Errors
     /// Fails some time after the request or the response is lost, so the request may have been
@@ -84,13 +89,14 @@ impl<E: Embedded> Network<E> {
         let (respond, response) = oneshot::channel();
         let nodes = self.nodes.clone();
         let caller = self.sender.clone();
-        self.transmit(Envelope::new("request", &self.sender, to, place), move |target| {
+        let envelope = Envelope::new("request", &self.sender, to, place);
+        self.transmit(envelope, MessageLink::send_unordered, move |target| {
             let callee = target.context.clone();
             let mut task = target.spawn(async move |peer| handle(peer).await);
             tokio::spawn(async move {
                 let Some((result, nodes)) = task.join().await.zip(nodes.upgrade()) else { return };
                 let envelope = Envelope::new("response", &callee, caller.node, place);
-                lock(&nodes.links[&(to, caller.node)]).send(move || {
+                lock(&nodes.links[&(to, caller.node)]).send_unordered(move || {
                     if !caller.is_killed() {
                         envelope.open(&caller);
                     }
@@ -108,16 +114,22 @@ impl<E: Embedded> Network<E> {
 
     /// Calls `deliver` on the harness's runtime when a message reaches its receiver. It is dropped if
     /// the message is lost.
-    fn transmit(&self, envelope: Envelope, deliver: impl FnOnce(Target<E>) + Send + 'static) {
+    fn transmit(
+        &self,
+        envelope: Envelope,
+        send: fn(&mut MessageLink, Delivery),
+        deliver: impl FnOnce(Target<E>) + Send + 'static,
+    ) {
         let Some(nodes) = self.nodes.upgrade().filter(|_| !self.sender.is_killed()) else { return };
         let Some(link) = nodes.links.get(&(self.sender.node, envelope.to)) else { return };
         let receivers = self.nodes.clone();
-        lock(link).send(move || {
+        let arrive = move || {
             if let Some(target) = receivers.upgrade().and_then(|nodes| nodes.target(envelope.to)) {
                 envelope.open(&target.context);
                 deliver(target);
             }
-        });
+        };
+        send(&mut lock(link), Box::new(arrive));
     }
 }
 

@@ -33,7 +33,7 @@ impl<E: Embedded> Process<E> {
         let Process { runtime, node } = self;
         let context = runtime.context.clone();
         context.kill();
-        if runtime.is_virtual {
+        if runtime.turns.is_some() {
             // Another thread would not be deterministic. A task that a destructor spawns must not run.
             let handle = runtime.tokio().handle().clone();
             let _entered = handle.enter();
@@ -91,7 +91,7 @@ impl<T> NodeTask<T> {
         };
         if let Some(error) = joined.as_ref().err().filter(|error| error.is_panic()) {
             // The user may have replaced the hook that records panics.
-            self.context.set_crash(format!("panicked: {error}"));
+            self.context.set_crash(&format!("panicked: {error}"));
         }
         joined.ok()
     }

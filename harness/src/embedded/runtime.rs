@@ -8,6 +8,7 @@ use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
 use super::context::NodeContext;
 use super::lock;
+use super::turn::Turns;
 use super::virtual_time::paused_runtime;
 
 pub(super) type Message = Box<dyn FnOnce() + Send>;
@@ -22,18 +23,19 @@ pub(super) struct NodeRuntime {
     /// Set while the node is paused. In real time, the only worker thread blocks until this sender
     /// is dropped.
     pause: Mutex<Option<mpsc::Sender<()>>>,
-    pub(super) is_virtual: bool,
+    /// Set if time is virtual.
+    pub(super) turns: Option<Arc<Turns>>,
 }
 
 impl NodeRuntime {
     pub(super) fn new(context: Arc<NodeContext>, is_virtual: bool) -> io::Result<Self> {
         let mut builder =
             if is_virtual { paused_runtime(context.seed) } else { Builder::new_multi_thread() };
+        let turns = is_virtual.then(|| Turns::of(&mut builder, &context));
         if !is_virtual {
-            builder.worker_threads(1).enable_all();
+            let owner = context.clone();
+            builder.worker_threads(1).enable_all().on_thread_start(move || owner.own_thread());
         }
-        let owner = context.clone();
-        builder.on_thread_start(move || owner.own_thread());
         let runtime = builder.build()?;
         let (inbox, mut messages) = unbounded_channel::<Message>();
         runtime.spawn(async move {
@@ -41,13 +43,7 @@ impl NodeRuntime {
                 receive();
             }
         });
-        Ok(NodeRuntime {
-            runtime: Some(runtime),
-            context,
-            inbox,
-            pause: Mutex::new(None),
-            is_virtual,
-        })
+        Ok(NodeRuntime { runtime: Some(runtime), context, inbox, pause: Mutex::new(None), turns })
     }
 
     pub(super) fn tokio(&self) -> &Runtime {
@@ -56,7 +52,7 @@ impl NodeRuntime {
 
     pub(super) fn pause(&self) {
         let (pause, resumed) = mpsc::channel();
-        if !self.is_virtual {
+        if self.turns.is_none() {
             self.tokio().spawn(async move { resumed.recv() });
         }
         *lock(&self.pause) = Some(pause);
@@ -78,12 +74,14 @@ impl NodeRuntime {
     }
 }
 
-/// Does not block, and so is allowed within another runtime.
+/// Waits for no task, and so is allowed within another runtime.
 impl Drop for NodeRuntime {
     fn drop(&mut self) {
         self.context.kill();
         if let Some(runtime) = self.runtime.take() {
             runtime.shutdown_background();
         }
+        // A system call that is in progress completes, and must do so before the node starts again.
+        self.turns.iter().for_each(|turns| turns.finish_blocking_work());
     }
 }

@@ -143,6 +143,9 @@ impl<E: Embedded> System for TestedStore<E> {
         if self.has_virtual_time() {
             judged.results.figures.push("all times are virtual".into());
         }
+        if let Some(warning) = self.simulation.as_ref().and_then(|it| it.spinning.get()) {
+            judged.results.add_warning(warning);
+        }
     }
 
     fn has_virtual_time(&self) -> bool {

@@ -12,17 +12,19 @@ use std::time::{Duration, Instant};
 
 use crate::system::Pace;
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use rashomon_nemesis::Node;
+use rashomon_checker::verdict::Finding;
+use rashomon_nemesis::{Action, Node};
 use tokio::runtime::Builder;
 
 use super::lock;
 use super::log::NodeLog;
 use super::runtime::NodeRuntime;
+use super::turn::{TICK, Turns};
 
-/// The resolution of tokio's timers.
-const TICK: Duration = Duration::from_millis(1);
 /// The number of ticks for which [`Pace::RealAtFirst`] waits.
 const FIRST_TICKS: u32 = 500;
+/// The number of times in a second that the simulation's progress is checked.
+const CHECKS_PER_SECOND: u32 = 20;
 /// The real time after which a tick counts as blocked, in seconds.
 const BLOCKED_SECONDS: u32 = 20;
 /// Parts of tokio's panics about what a paused runtime lacks, each with its meaning.
@@ -39,10 +41,10 @@ pub(super) enum Obstacle {
     #[error("{0} waits for a thread; do that work in a task, or with `spawn_blocking`")]
     Thread(Node),
     #[error(
-        "a node has blocked for {BLOCKED_SECONDS} s; look for a deadlock, a blocking call, an endless \
-         `spawn_blocking`, or a loop that never sleeps"
+        "{0} has blocked for {BLOCKED_SECONDS} s {1}; look for a deadlock, a blocking call, an endless \
+         `spawn_blocking`, or a loop without `await`"
     )]
-    Blocked,
+    Blocked(String, String),
     #[error(transparent)]
     Io(#[from] std::io::Error),
 }
@@ -63,6 +65,12 @@ pub(super) struct Simulation {
     /// Each node's runtime, and the tick that its clock has reached.
     nodes: Mutex<Vec<(Weak<NodeRuntime>, u32)>>,
     logs: Mutex<Vec<Weak<NodeLog>>>,
+    /// The node whose turn it is.
+    current: Mutex<Option<(Node, Arc<Turns>)>>,
+    /// The faults that are active.
+    faults: Mutex<Vec<Action>>,
+    /// A warning about the first node whose tasks never waited.
+    pub(super) spinning: OnceLock<String>,
     ticks: AtomicU32,
     /// The time of the harness's clock before the first tick.
     epoch: OnceLock<Instant>,
@@ -88,16 +96,20 @@ impl Simulation {
             shared.drive(seed, pace, start(shared.clone()))
         })?;
         // Counting the waits, instead of reading a clock, leaves out a suspension of the machine.
-        let mut idle_seconds = 0;
+        let interval = Duration::from_secs(1) / CHECKS_PER_SECOND;
+        let mut idle_checks = 0;
         let mut last_tick = 0;
-        while running.recv_timeout(Duration::from_secs(1)) == Err(RecvTimeoutError::Timeout) {
+        while running.recv_timeout(interval) == Err(RecvTimeoutError::Timeout) {
             let tick = simulation.ticks.load(Relaxed);
             let is_idle = tick == last_tick && !simulation.is_over.load(Relaxed);
-            idle_seconds = if is_idle { idle_seconds + 1 } else { 0 };
+            idle_checks = if is_idle { idle_checks + 1 } else { 0 };
             last_tick = tick;
-            if idle_seconds == BLOCKED_SECONDS {
+            let current = lock(&simulation.current).clone().filter(|_| is_idle);
+            current.iter().for_each(|(_, turns)| turns.nudge());
+            if idle_checks == BLOCKED_SECONDS * CHECKS_PER_SECOND {
                 lock(&simulation.logs).iter().filter_map(Weak::upgrade).for_each(|log| log.save());
-                return Err(Obstacle::Blocked);
+                let node = current.map_or("`leads` or a destructor".into(), |it| it.0.to_string());
+                return Err(Obstacle::Blocked(node, simulation.describe_moment()));
             }
         }
         thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
@@ -112,6 +124,22 @@ impl Simulation {
     pub(super) fn begin_workload(&self, origin: Instant) {
         let elapsed = self.epoch.get().map(|epoch| origin - *epoch).unwrap_or_default();
         self.workload_start.get_or_init(|| (elapsed.as_nanos() / TICK.as_nanos()) as u32);
+    }
+
+    pub(super) fn has_begun(&self) -> bool {
+        self.workload_start.get().is_some()
+    }
+
+    pub(super) fn set_faults<'a>(&self, active: impl Iterator<Item = &'a Action>) {
+        *lock(&self.faults) = active.cloned().collect();
+    }
+
+    /// Returns the time and the active faults, as in "at 2.500 s, during `kill n1`".
+    fn describe_moment(&self) -> String {
+        let Some(time) = self.workload_time() else { return "before the workload".into() };
+        let faults: Vec<_> = lock(&self.faults).iter().map(|fault| format!("`{fault}`")).collect();
+        let faults = if faults.is_empty() { "no fault".into() } else { faults.join(" and ") };
+        format!("at {:.3} s, during {faults}", time.as_secs_f64())
     }
 
     /// Returns the time since the workload began, if it has.
@@ -161,19 +189,24 @@ impl Simulation {
             };
             // The clock of a node that was paused or down jumps ahead.
             let missed = tick - std::mem::replace(clock, tick) - 1;
-            let entered = runtime.context.enter();
-            runtime.tokio().block_on(async {
-                if missed > 0 {
-                    tokio::time::advance(TICK * missed).await;
-                }
-                tokio::time::sleep(TICK).await;
-            });
-            drop(entered);
-            let Some(panic) = runtime.context.crash() else { continue };
+            let node = runtime.context.node;
+            let turns = runtime.turns.as_ref().expect("the node has virtual time");
+            *lock(&self.current) = Some((node, turns.clone()));
+            turns.take(runtime.tokio(), &runtime.context, missed);
+            if turns.is_spinning() {
+                self.spinning.get_or_init(|| {
+                    let moment = self.describe_moment();
+                    format!(
+                        "a node may have a livelock: the tasks of {node} stopped waiting {moment}"
+                    )
+                });
+            }
+            let Some(Finding { message: panic, .. }) = runtime.context.crash() else { continue };
             if let Some((_, meaning)) = UNSUPPORTED.iter().find(|(text, _)| panic.contains(text)) {
-                return Err(Obstacle::Unsupported(runtime.context.node, meaning));
+                return Err(Obstacle::Unsupported(node, meaning));
             }
         }
+        lock(&self.current).take();
         Ok(())
     }
 

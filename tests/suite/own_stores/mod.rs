@@ -26,6 +26,7 @@ mod runtime;
 mod rust_guide;
 mod rust_test_output;
 mod rust_tests;
+mod rust_virtual_time;
 mod saved_inputs;
 mod setup_errors;
 pub(crate) mod store_files;

@@ -556,7 +556,10 @@ fn a_store_that_cannot_be_simulated_gets_an_error() {
     assert_fails(simulated::<WAITS_FOR_THREAD>(), "UNKNOWN", &["waits for a thread"]);
     let dir = TestDir::new();
     let message = failure_in(simulated::<BLOCKS>(), dir.path());
-    assert!(message.starts_with("UNKNOWN") && message.contains("has blocked"), "{message}");
+    assert!(
+        message.starts_with("UNKNOWN") && message.contains("has blocked for 20 s at 0.0"),
+        "{message}"
+    );
     assert!(files_named("log", dir.path()).concat().contains("about to block"));
 }
 

@@ -1,12 +1,13 @@
 //! A link that carries whole messages between two nodes in this process, instead of bytes.
 
 use std::ops::RangeInclusive;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use tokio::runtime::Handle;
-use tokio::task::JoinHandle;
+use tokio::sync::oneshot;
 
 use super::fault_state::{FaultWatcher, LinkMode, add_to_counter};
 use super::relay::DELAY_FACTORS;
@@ -15,8 +16,8 @@ use crate::language::fault::node_fault::Percent;
 /// The delay of a healthy link, in milliseconds. It varies so that seeds order events differently.
 const LATENCY_MS: RangeInclusive<u64> = 0..=2;
 
-/// Delivers messages in order, unless a fault drops them. Each counts as one byte of traffic. A
-/// message has no size or connection, so `limit` and `half-open` have no effect.
+/// Delivers messages, unless a fault drops them. Each counts as one byte of traffic. A message
+/// has no size or connection, so `limit` and `half-open` have no effect.
 #[derive(Debug)]
 #[doc(hidden)]
 pub struct MessageLink {
@@ -24,18 +25,49 @@ pub struct MessageLink {
     rng: ChaCha8Rng,
     /// The runtime on which messages travel, which no fault of a node affects.
     runtime: Handle,
-    /// The task of the latest message, for which the next one waits.
-    previous: Option<JoinHandle<()>>,
+    queue: Arc<Queue>,
+}
+
+/// The order of delivery. Only the first message waits for a `hold`, so that order is deterministic.
+#[derive(Debug, Default)]
+struct Queue {
+    /// Closes when the latest message has left.
+    latest: Mutex<Option<oneshot::Receiver<()>>>,
+}
+
+/// A message's place in a [`Queue`], which it leaves when this is dropped.
+struct Place {
+    previous: Option<oneshot::Receiver<()>>,
+    _own: oneshot::Sender<()>,
+}
+
+impl Queue {
+    fn join(&self) -> Place {
+        let (own, has_left) = oneshot::channel();
+        let previous = self.latest.lock().unwrap_or_else(PoisonError::into_inner).replace(has_left);
+        Place { previous, _own: own }
+    }
 }
 
 impl MessageLink {
     pub(super) fn new(faults: FaultWatcher, seed: u64) -> Self {
         let rng = ChaCha8Rng::seed_from_u64(seed);
-        MessageLink { faults, rng, runtime: Handle::current(), previous: None }
+        MessageLink { faults, rng, runtime: Handle::current(), queue: Arc::default() }
     }
 
-    /// Calls `deliver` when the message arrives, or drops it if the message is lost.
+    /// Calls `deliver` when the message arrives, or drops it if the message is lost. It overtakes no
+    /// other message that was sent with this method.
     pub fn send(&mut self, deliver: impl FnOnce() + Send + 'static) {
+        self.transmit(Some(self.queue.join()), Box::new(deliver));
+    }
+
+    /// Like [`send`](Self::send), but later messages may overtake this one.
+    pub fn send_unordered(&mut self, deliver: impl FnOnce() + Send + 'static) {
+        self.transmit(None, Box::new(deliver));
+    }
+
+    /// A message without a `place` joins the queue after its delay.
+    fn transmit(&mut self, place: Option<Place>, deliver: Box<dyn FnOnce() + Send>) {
         let mut faults = self.faults.clone();
         let sent = faults.state();
         let is_unlucky =
@@ -48,17 +80,18 @@ impl MessageLink {
         if is_lost || sent.mode == LinkMode::Hold || !slowdown.is_zero() {
             add_to_counter(&faults.shared.stopped_bytes, 1);
         }
-        let previous = self.previous.take();
-        self.previous = Some(self.runtime.spawn(async move {
+        let queue = self.queue.clone();
+        self.runtime.spawn(async move {
             tokio::time::sleep(delay).await;
-            if let Some(previous) = previous {
+            let mut place = place.unwrap_or_else(|| queue.join());
+            if let Some(previous) = place.previous.take() {
                 let _ = previous.await;
             }
             let is_open = !is_lost && faults.wait_until_unblocked().await.is_some();
             if is_open && faults.state().cuts == sent.cuts {
                 deliver();
             }
-        }));
+        });
     }
 }
 
