@@ -58,7 +58,7 @@ pub mod zoo;
 use rashomon_campaign::{output, runner as campaign_runner};
 
 #[doc(inline)]
-pub use rashomon_campaign::{Network, Test};
+pub use rashomon_campaign::{Network, Test, virtual_std};
 
 #[doc(hidden)]
 #[allow(deprecated)]

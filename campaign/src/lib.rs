@@ -19,7 +19,10 @@ pub mod prelude;
 #[expect(missing_debug_implementations, reason = "its types hold trait objects")]
 pub mod runner;
 mod rust_test;
+mod virtual_std;
 
 #[doc(inline)]
 pub use rashomon_harness::embedded::Network;
+#[doc(hidden)]
+pub use rashomon_nemesis::virtual_std as replacements;
 pub use rust_test::Test;

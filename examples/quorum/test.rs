@@ -1,3 +1,5 @@
+rashomon::virtual_std!();
+
 #[test]
 fn is_linearizable() {
     let length = std::time::Duration::from_secs(5);

@@ -92,3 +92,5 @@ pub use self::{
     os::{proxy_variables, runner, shortage},
     random::disk_faults::DiskFaults,
 };
+#[doc(hidden)]
+pub use os::virtual_std;

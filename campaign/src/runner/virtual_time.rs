@@ -48,8 +48,8 @@ impl fmt::Display for Repeated {
             Repeated::Differently { violations } => write!(
                 f,
                 "not deterministic: {violations} of {RATE_RUNS} more runs had a violation. The usual \
-                 causes are a generator without `setup.seed()`, iteration over a `HashMap`, \
-                 `tokio::select!` without `biased`, `watch`, and `std::time`"
+                 causes are `std::time`, `rand` or a `HashMap` without `rashomon::virtual_std!()`, and \
+                 `tokio::select!` or `watch` without `--cfg tokio_unstable`"
             ),
             Repeated::Failed(error) => write!(f, "not repeated, because of: {error}"),
         }
@@ -172,7 +172,7 @@ impl VirtualRuns<'_> {
         if must_recur && !self.recurs_in_real_time(is_deterministic)? {
             return Err(RunnerError::NeedsRealTime(format!(
                 "a failure did not recur at the speed of real time, so a node may depend on a thread \
-                 or on `std::time`; use `tokio::time`. The failure was: {}",
+                 or on `std::time`; add `rashomon::virtual_std!()`. The failure was: {}",
                 results.why
             )));
         }

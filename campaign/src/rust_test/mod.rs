@@ -98,7 +98,7 @@ impl<E: Embedded> Test<E> {
     /// default faults are then a random walk over partitions, delays, kills and pauses.
     ///
     /// The nodes must wait only for `tokio::time`, their own tasks and the
-    /// [`Network`](crate::Network).
+    /// [`Network`](crate::Network). If they use `std::time` or `rand`, add [`virtual_std!`](crate::virtual_std).
     pub fn simulated(self) -> Self {
         Test { is_simulated: true, ..self }
     }

@@ -8,17 +8,19 @@ use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 use std::panic::{self, AssertUnwindSafe, PanicHookInfo};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, Once, OnceLock, Weak};
+use std::time::Duration;
 
 use rashomon_checker::verdict::{Finding, FindingKind};
-use rashomon_nemesis::Node;
+use rashomon_nemesis::{Node, virtual_std};
 use tokio::sync::Notify;
 use tracing::Dispatch;
 use tracing::dispatcher::{self, DefaultGuard};
 
 use super::lock;
 use super::log::NodeLog;
+use super::turn::TICK;
 
 /// What survives a node's crashes.
 #[derive(Debug)]
@@ -47,11 +49,13 @@ thread_local! {
 /// The thread belongs to a node until this is dropped.
 pub(super) struct Entered {
     earlier: Option<Arc<NodeContext>>,
+    earlier_time: Option<Duration>,
     _subscriber: DefaultGuard,
 }
 
 impl Drop for Entered {
     fn drop(&mut self) {
+        virtual_std::set_time(self.earlier_time);
         // The thread may be ending.
         let _ = CURRENT.try_with(|current| current.replace(self.earlier.take()));
     }
@@ -64,6 +68,8 @@ pub(super) struct NodeContext {
     pub(super) machine: Arc<Machine>,
     /// The cluster's [`Nodes`](super::nodes::Nodes).
     pub(super) nodes: Weak<dyn Any + Send + Sync>,
+    /// The tick that the node's clock has reached, if time is virtual.
+    ticks: OnceLock<AtomicU32>,
     /// The first panic, or a failed restart.
     crash: OnceLock<Finding>,
     /// The places at which the node has panicked.
@@ -99,6 +105,7 @@ impl NodeContext {
             seed,
             machine,
             nodes,
+            ticks: OnceLock::new(),
             crash,
             panics: Mutex::default(),
             is_killed: AtomicBool::new(false),
@@ -114,12 +121,28 @@ impl NodeContext {
     /// Makes this thread belong to the node for a while.
     pub(super) fn enter(self: &Arc<Self>) -> Entered {
         let earlier = CURRENT.replace(Some(self.clone()));
-        Entered { earlier, _subscriber: dispatcher::set_default(&self.machine.dispatch) }
+        let earlier_time = virtual_std::set_time(self.ticks().map(|ticks| TICK * ticks));
+        Entered {
+            earlier,
+            earlier_time,
+            _subscriber: dispatcher::set_default(&self.machine.dispatch),
+        }
     }
 
     /// Makes this thread belong to the node until it ends.
     pub(super) fn own_thread(self: &Arc<Self>) {
         OWNER.set(Some(self.enter()));
+    }
+
+    /// Returns the tick that the node's clock has reached, if time is virtual.
+    pub(super) fn ticks(&self) -> Option<u32> {
+        self.ticks.get().map(|ticks| ticks.load(Ordering::Relaxed))
+    }
+
+    /// Advances the node's standard clocks, for the next time that it is entered. The first call makes
+    /// them virtual.
+    pub(super) fn advance(&self, ticks: u32) {
+        self.ticks.get_or_init(AtomicU32::default).fetch_add(ticks, Ordering::Relaxed);
     }
 
     /// Ends the node's life. Its destructors can then neither send messages nor report a crash.

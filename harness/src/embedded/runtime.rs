@@ -36,7 +36,10 @@ impl NodeRuntime {
             let owner = context.clone();
             builder.worker_threads(1).enable_all().on_thread_start(move || owner.own_thread());
         }
+        // Tokio's clock starts at the standard one, so both agree.
+        let entered = context.enter();
         let runtime = builder.build()?;
+        drop(entered);
         let (inbox, mut messages) = unbounded_channel::<Message>();
         runtime.spawn(async move {
             while let Some(receive) = messages.recv().await {

@@ -14,6 +14,7 @@ use std::time::Duration;
 use futures_util::task::AtomicWaker;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
+use rashomon_nemesis::virtual_std;
 use tokio::runtime::{Builder, Runtime};
 
 use super::context::NodeContext;
@@ -66,6 +67,7 @@ impl Turns {
         });
         let [naming, starting, stopping, parking] = [(); 4].map(|()| turns.clone());
         let owner = context.clone();
+        context.advance(0);
         builder
             // Otherwise a nudge would change when the tasks that others have woken get their turn.
             .global_queue_interval(1)
@@ -77,7 +79,8 @@ impl Turns {
                 "blocking".into()
             })
             .on_thread_start(move || {
-                starting.gate.pass();
+                let number = starting.gate.pass();
+                virtual_std::set_seed(owner.seed.wrapping_add(number));
                 owner.own_thread();
             })
             .on_thread_stop(move || stopping.gate.leave())
@@ -111,12 +114,15 @@ impl Turns {
         }
     }
 
-    /// Lets the clock of `runtime` jump by `missed` ticks, and runs its tasks for one more.
+    /// Runs the tasks of `runtime` until its clock reaches `tick`.
     // Inlining compiles this in the test's crate, which may be the only one that is optimised.
     #[inline]
-    pub(super) fn take(&self, runtime: &Runtime, context: &Arc<NodeContext>, missed: u32) {
+    pub(super) fn take(&self, runtime: &Runtime, context: &Arc<NodeContext>, tick: u32) {
         self.nudges.store(0, Relaxed);
+        // The clock of a node that was paused or down jumps ahead.
+        let missed = tick - context.ticks().unwrap_or(0) - 1;
         if missed > 0 {
+            context.advance(missed);
             let _entered = context.enter();
             runtime.block_on(tokio::time::advance(TICK * missed));
         }
@@ -126,18 +132,20 @@ impl Turns {
             let stop =
                 if self.is_spinning() { Stop::Spinning } else { runtime.block_on(self.wait()) };
             match stop {
-                Stop::TickIsOver => return,
+                Stop::TickIsOver => return context.advance(1),
                 // Half of the blocking work takes a tick, which is about the time of a real disk.
-                Stop::BlockingWork if lock(&self.rng).random() => continue,
-                Stop::BlockingWork => {}
+                Stop::BlockingWork if lock(&self.rng).random() => {}
+                Stop::BlockingWork => break,
                 Stop::Spinning => {
                     self.is_spinning.store(true, Relaxed);
-                    runtime.block_on(tokio::task::yield_now());
+                    break runtime.block_on(tokio::task::yield_now());
                 }
             }
-            // This yields as well. Each yield lets tokio poll a batch of tasks.
-            return runtime.block_on(tokio::time::advance(TICK));
         }
+        context.advance(1);
+        let _entered = context.enter();
+        // This yields as well. Each yield lets tokio poll a batch of tasks.
+        runtime.block_on(tokio::time::advance(TICK));
     }
 
     #[inline]
@@ -188,11 +196,14 @@ impl Gate {
         self.is_holding.store(!threads.is_open, Relaxed);
     }
 
-    fn pass(&self) {
+    /// Waits until this thread is released. Returns the number of threads that have been.
+    fn pass(&self) -> u64 {
         let is_held =
             |threads: &mut Threads| !threads.is_open && threads.passed == threads.released;
         let threads = self.changed.wait_while(lock(&self.threads), is_held);
-        threads.unwrap_or_else(PoisonError::into_inner).passed += 1;
+        let mut threads = threads.unwrap_or_else(PoisonError::into_inner);
+        threads.passed += 1;
+        threads.passed
     }
 
     fn leave(&self) {

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use crate::system::Pace;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use rashomon_checker::verdict::Finding;
-use rashomon_nemesis::{Action, Node};
+use rashomon_nemesis::{Action, Node, virtual_std};
 use tokio::runtime::Builder;
 
 use super::lock;
@@ -62,8 +62,7 @@ pub(super) fn paused_runtime(seed: u64) -> Builder {
 /// The runtimes of one run.
 #[derive(Debug, Default)]
 pub(super) struct Simulation {
-    /// Each node's runtime, and the tick that its clock has reached.
-    nodes: Mutex<Vec<(Weak<NodeRuntime>, u32)>>,
+    nodes: Mutex<Vec<Weak<NodeRuntime>>>,
     logs: Mutex<Vec<Weak<NodeLog>>>,
     /// The node whose turn it is.
     current: Mutex<Option<(Node, Arc<Turns>)>>,
@@ -93,6 +92,8 @@ impl Simulation {
         let shared = simulation.clone();
         let thread = thread::Builder::new().name("simulation".into()).spawn(move || {
             let _is_running = is_running;
+            // The nodes share this thread's generators, which the harness may be the first to use.
+            virtual_std::set_seed(seed);
             shared.drive(seed, pace, start(shared.clone()))
         })?;
         // Counting the waits, instead of reading a clock, leaves out a suspension of the machine.
@@ -117,7 +118,7 @@ impl Simulation {
 
     pub(super) fn add(&self, runtime: &Arc<NodeRuntime>) {
         lock(&self.logs).push(Arc::downgrade(&runtime.context.machine.log));
-        lock(&self.nodes).push((Arc::downgrade(runtime), 0));
+        lock(&self.nodes).push(Arc::downgrade(runtime));
     }
 
     /// Notes that the workload begins at `origin` on the harness's clock.
@@ -182,17 +183,15 @@ impl Simulation {
     #[inline]
     fn advance_nodes(&self, tick: u32) -> Result<(), Obstacle> {
         let mut nodes = lock(&self.nodes);
-        nodes.retain(|(runtime, _)| runtime.strong_count() > 0);
-        for (runtime, clock) in nodes.iter_mut() {
+        nodes.retain(|runtime| runtime.strong_count() > 0);
+        for runtime in nodes.iter() {
             let Some(runtime) = runtime.upgrade().filter(|node| !node.is_paused()) else {
                 continue;
             };
-            // The clock of a node that was paused or down jumps ahead.
-            let missed = tick - std::mem::replace(clock, tick) - 1;
             let node = runtime.context.node;
             let turns = runtime.turns.as_ref().expect("the node has virtual time");
             *lock(&self.current) = Some((node, turns.clone()));
-            turns.take(runtime.tokio(), &runtime.context, missed);
+            turns.take(runtime.tokio(), &runtime.context, tick);
             if turns.is_spinning() {
                 self.spinning.get_or_init(|| {
                     let moment = self.describe_moment();
@@ -214,7 +213,7 @@ impl Simulation {
     fn wait_in_real_time(&self) -> Result<(), Obstacle> {
         let woken = |runtime: &NodeRuntime| runtime.tokio().metrics().global_queue_depth();
         let nodes = lock(&self.nodes);
-        let runtimes = nodes.iter().filter_map(|(runtime, _)| runtime.upgrade());
+        let runtimes = nodes.iter().filter_map(|runtime| runtime.upgrade());
         let before: Vec<_> = runtimes.map(|runtime| (woken(&runtime), runtime)).collect();
         thread::sleep(TICK);
         match before.iter().find(|(tasks, runtime)| woken(runtime) > *tasks) {

@@ -24,3 +24,5 @@ pub mod shortage;
 pub(crate) mod socket_options;
 #[cfg_attr(not(target_os = "linux"), allow(dead_code, reason = "only Linux runs the tools"))]
 pub(crate) mod tool;
+#[doc(hidden)]
+pub mod virtual_std;

@@ -23,7 +23,6 @@ mod restarts;
 mod retries;
 #[cfg(target_os = "linux")]
 mod runtime;
-mod rust_guide;
 mod rust_test_output;
 mod rust_tests;
 mod rust_virtual_time;

@@ -489,7 +489,7 @@ fn a_long_command_is_not_replaced_by_one_for_the_binary() {
 fn a_violation_that_is_not_deterministic_stands_with_its_rate() {
     let test =
         simulated::<READS_LOCALLY_AT_RANDOM>().options("--schedule 'at 0s cut n1 | rest for 4s'");
-    assert_fails(test, "VIOLATION", &["not deterministic: 5 of 5", "setup.seed()"]);
+    assert_fails(test, "VIOLATION", &["not deterministic: 5 of 5", "virtual_std!()"]);
 }
 
 #[test]

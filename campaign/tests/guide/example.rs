@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use super::rust_tests::failure_in;
-use crate::support::TestDir;
+use crate::failure;
 
 const GUIDE: &str = include_str!("../../../docs/embedded.md");
 const FORGETFUL: &str = include_str!("../../../examples/quorum/forgetful.rs");
@@ -38,7 +37,7 @@ fn the_forgetful_store_fails_as_the_guide_shows() {
     assert!(TEST.contains("from_secs(5)") && TEST.contains(".simulated().seeds(1..=20)"));
     let test = forgetful::test().simulated().seeds(1..=20);
     let test = test.time_limit(Duration::from_secs(5)).options("--jobs 1");
-    let message = failure_in(test, TestDir::new().path());
+    let message = failure(test);
     assert!(message.starts_with("VIOLATION in quorum"), "{message}");
     // The times depend on how far a busy machine gets with minimising.
     let is_restart = |line: &&str| !line.trim().starts_with("start");
