@@ -14,7 +14,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
 LISTING = ROOT / "tests/data/api.txt"
-PARTS = ["checker", "harness", "nemesis", "report", "simulator", "stores", "systems"]
+PARTS = ["campaign", "checker", "harness", "nemesis", "report", "simulator", "stores", "systems"]
 CRATES = ["rashomon", *(f"rashomon_{part}" for part in PARTS)]
 MAX_ITEMS = 710
 

@@ -78,7 +78,7 @@ impl CampaignExecutor<'_> {
             cell,
             seed,
             violation,
-            needs: Evidence::of(&short, None).fault_kinds_with(&steps),
+            needs: Evidence::of(&short, None).fault_kinds_with(&[]),
             steps,
             operations: described.operations,
             is_minimal: !found.is_provisional,

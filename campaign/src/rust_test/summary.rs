@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use std::path::Path;
 
 use rashomon_harness::campaign::{Ending, Triaged};
-use rashomon_harness::facts::Warning;
+use rashomon_harness::facts::{Warning, WarningKind};
 use rashomon_harness::figures::{count, many};
 use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
@@ -52,7 +52,7 @@ pub(super) fn summarise(
     }
     if verdict == Ending::Valid {
         let store = settings.plan.parts.first().map_or("", |part| &part.cell.store);
-        warn_about_coverage(store, &triaged);
+        warn_past_capture(store, &triaged);
     }
     let mut ending = String::new();
     if let Some((entry, kind)) = view.kinds.first_mut().zip(triaged.summary.kinds.first()) {
@@ -111,25 +111,28 @@ fn log_excerpt(run: &RunDir, has_details: bool) -> Option<String> {
     (!lines.is_empty()).then(|| for_display(printable(&text).to_string()))
 }
 
-/// Warns if a campaign tested much less than it should have. Cargo hides the output of a test that
-/// passes, but only what the printing macros write.
-fn warn_about_coverage(store: &str, triaged: &Triaged) {
+/// Warns if a VALID campaign tested much less than it should have, or its store stopped taking writes.
+/// Cargo hides the output of a test that passes, but only what the printing macros write.
+fn warn_past_capture(store: &str, triaged: &Triaged) {
     let runs = triaged.summary.counts.runs();
     let tested = &triaged.tally.tested;
     let all = many(runs as usize, "run");
-    let reason = if tested.new_leaders == Some(0) && tested.effective_faults > 0 {
-        format!("its leader never changed in {all}, so failover was not tested")
-    } else {
-        let mut warnings = triaged.tally.warnings.iter();
-        let Some(common) = warnings.find(|warning| {
-            2 * warning.runs > runs && Warning::read(&warning.text).is_about_coverage()
-        }) else {
-            return;
-        };
-        format!("in {} of {all}, {}", count(common.runs as usize), common.text)
-    };
-    let line = format!("warning: {store} is VALID, but was tested little: {reason}\n");
-    let _ = io::stderr().write_all(for_display(line).as_bytes());
+    let mut doubts = Vec::new();
+    let has_one_leader = tested.new_leaders == Some(0) && tested.effective_faults > 0;
+    if has_one_leader {
+        doubts.push(format!("was tested little: its leader never changed in {all}"));
+    }
+    for listed in &triaged.tally.warnings {
+        let warning = Warning::read(&listed.text);
+        let is_common = 2 * listed.runs > runs && warning.is_about_coverage() && !has_one_leader;
+        if is_common || warning.kind == Some(WarningKind::UnwritableKeys) {
+            doubts.push(format!("in {} of {all}, {}", count(listed.runs as usize), listed.text));
+        }
+    }
+    for doubt in doubts {
+        let line = format!("warning: {store} is VALID, but {doubt}\n");
+        let _ = io::stderr().write_all(for_display(line).as_bytes());
+    }
 }
 
 fn for_display(text: impl Into<Styled>) -> String {

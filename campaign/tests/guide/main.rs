@@ -3,7 +3,11 @@
 extern crate rashomon_campaign as rashomon;
 
 mod example;
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
+#[cfg(all(
+    target_os = "linux",
+    target_env = "gnu",
+    any(target_arch = "x86_64", target_arch = "aarch64")
+))]
 mod virtual_std;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};

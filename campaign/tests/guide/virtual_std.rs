@@ -37,6 +37,9 @@ async fn check_clocks() {
         let before = Instant::now();
         let in_blocking_work = tokio::task::spawn_blocking(Instant::now).await.unwrap();
         assert!((before..=Instant::now()).contains(&in_blocking_work));
+        let before = SystemTime::now();
+        let in_blocking_work = tokio::task::spawn_blocking(SystemTime::now).await.unwrap();
+        assert!(before < in_blocking_work && in_blocking_work < SystemTime::now());
     }
 }
 

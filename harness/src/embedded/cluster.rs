@@ -104,12 +104,14 @@ impl<E: Embedded> EmbeddedCluster<E> {
     fn why_leaderless(&self) -> String {
         let seconds = ELECTION_TIMEOUT.as_secs();
         let cause = match self.simulation {
-            Some(_) => "; virtual time also runs ahead of threads and of `std::time`",
+            Some(_) => {
+                "; virtual time also runs ahead of threads, and of `std::time` without `virtual_std!`"
+            }
             None => "",
         };
         format!(
-            "`leads` returned `None` on every node for {seconds} s; check that the nodes form a \
-             cluster, or set `HAS_LEADER` to `false`{cause}"
+            "`leads` returned `None` on every node for {seconds} s; implement it, check that the nodes \
+             form a cluster, or set `HAS_LEADER` to `false`{cause}"
         )
     }
 
@@ -162,6 +164,8 @@ impl<E: Embedded> EmbeddedCluster<E> {
         };
         let started = started?;
         if let Err(error) = &started {
+            let log = &runtime.context.machine.log;
+            log.write_crash(format_args!("cannot start again: {error}"));
             // The second line identifies the crash, as in a process's log.
             runtime
                 .context

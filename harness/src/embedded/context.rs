@@ -189,7 +189,7 @@ impl NodeContext {
         let backtrace = log.has_details().then(Backtrace::capture);
         let backtrace = backtrace.filter(|trace| trace.status() == BacktraceStatus::Captured);
         let frames = backtrace.map(|trace| trace.to_string()).unwrap_or_default();
-        log.write_panic(format_args!("panicked{location}: {message}\n{frames}"));
+        log.write_crash(format_args!("panicked{location}: {message}\n{frames}"));
         // A summary shows only the first line. The others identify the panic, as in a process's log.
         let first_line = message.lines().next().unwrap_or_default();
         let report = format!("thread '{}' panicked{location}:\n{message}", self.node);

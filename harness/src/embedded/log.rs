@@ -137,8 +137,8 @@ impl NodeLog {
         }
     }
 
-    /// Logs the `description` of a panic, even if the log is full.
-    pub(super) fn write_panic(&self, description: fmt::Arguments<'_>) {
+    /// Logs the `description` of a crash, even if the log is full.
+    pub(super) fn write_crash(&self, description: fmt::Arguments<'_>) {
         self.emit(Level::ERROR, description, true);
     }
 

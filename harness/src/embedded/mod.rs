@@ -14,6 +14,7 @@
 mod bypass;
 mod cluster;
 mod context;
+mod gate;
 mod log;
 mod network;
 mod nodes;

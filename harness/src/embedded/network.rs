@@ -30,8 +30,8 @@ type Delivery = Box<dyn FnOnce() + Send>;
 /// loses some messages without notice. So does a receiver that is down or still starting when they
 /// arrive. A node may send messages to itself.
 ///
-/// `RUST_LOG=info,rashomon=debug` logs each lost message with the place that sent it, and `trace` also
-/// logs those that arrive.
+/// `RUST_LOG=info,rashomon::network=debug` logs each lost message with the place that sent it, and
+/// `trace` also logs those that arrive.
 pub struct Network<E> {
     nodes: Weak<Nodes<E>>,
     sender: Arc<NodeContext>,
@@ -162,7 +162,8 @@ impl Envelope {
         if machine.log.is_enabled(LOG_TARGET, level) {
             let Envelope { kind, sender, to, place, .. } = self;
             let from = sender.node;
-            let text = format_args!("{LOG_TARGET}: {outcome} {kind} {from} -> {to}, of {place}");
+            let text =
+                format_args!("{LOG_TARGET}: {outcome} {kind} {from} -> {to}, sent at {place}");
             machine.log.write(level, text);
         }
     }

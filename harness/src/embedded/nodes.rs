@@ -11,6 +11,8 @@ use rashomon_nemesis::{MessageLink, Node};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::task::JoinHandle;
+use tokio::time::Instant;
+use tracing::Level;
 
 use super::context::NodeContext;
 use super::runtime::{Message, NodeRuntime};
@@ -19,6 +21,11 @@ use crate::client::{
     Connection, DatabaseApi, Endpoint, Endpoints, NODE_DOWN, NodeStatus, NotServing, SessionKind,
     StatusResult, TIMEOUT,
 };
+
+/// The target of the log lines about operations.
+const LOG_TARGET: &str = "rashomon::client";
+/// The time within which a node redirects an operation that it has not worked on.
+const LATE_REDIRECT: Duration = Duration::from_millis(10);
 
 /// A node that has started.
 pub(super) struct Process<E> {
@@ -163,15 +170,34 @@ impl<E: Embedded> Connection for Api<E> {
             let Some(target) = self.0.target(endpoint.node) else {
                 return Attempt::Elsewhere { leader: None, why: NODE_DOWN.into() };
             };
-            let operation = operation.clone();
-            let mut task = target.spawn(async move |node| node.perform(&operation).await);
+            let sent = Instant::now();
+            let request = operation.clone();
+            let mut task = target.spawn(async move |node| node.perform(&request).await);
             let result = tokio::time::timeout(timeout, task.join()).await;
             task.handle.abort();
             match result {
-                Ok(Some(attempt)) => attempt,
+                Ok(Some(attempt)) => {
+                    log_attempt(&task.context, operation, &attempt, sent);
+                    attempt
+                }
                 Ok(None) => Attempt::Unsure("the node was killed, or panicked".into()),
                 Err(_) => Attempt::Unsure(TIMEOUT.into()),
             }
         })
+    }
+}
+
+/// Logs the result of `operation`, which was `sent` to the node of `context`. A late redirect of an update
+/// gets a higher level, because the node may have proposed it meanwhile.
+fn log_attempt(context: &NodeContext, operation: &Operation, attempt: &Attempt, sent: Instant) {
+    let is_redirect = matches!(attempt, Attempt::Elsewhere { .. }) && !operation.is_read();
+    let is_late = is_redirect && sent.elapsed() >= LATE_REDIRECT;
+    let level = if is_late { Level::INFO } else { Level::DEBUG };
+    let log = &context.machine.log;
+    if log.is_enabled(LOG_TARGET, level) {
+        let time = sent.elapsed().as_millis();
+        let remark = if is_late { "; the client may send it again" } else { "" };
+        let text = format!("`perform` of {operation} returned {attempt:?} after {time} ms{remark}");
+        log.write(level, format_args!("{LOG_TARGET}: {text}"));
     }
 }

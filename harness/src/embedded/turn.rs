@@ -7,7 +7,7 @@ use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU32};
-use std::sync::{Arc, Condvar, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::task::Poll;
 use std::time::Duration;
 
@@ -18,14 +18,15 @@ use rashomon_nemesis::virtual_std;
 use tokio::runtime::{Builder, Runtime};
 
 use super::context::NodeContext;
+use super::gate::{Gate, OPENING_TIME};
 use super::lock;
 
 /// The resolution of tokio's timers.
 pub(super) const TICK: Duration = Duration::from_millis(1);
 /// The number of [nudges](Turns::nudge) without a rest after which a node's tasks count as spinning.
 const SPINNING_NUDGES: u32 = 10;
-/// The real time that blocking work gets alone. After that, it may be waiting for the node's tasks.
-const BLOCKING_TIMEOUT: Duration = Duration::from_millis(250);
+/// A spinning node gets another chance to rest after this many ticks, and after each power of that.
+const RETRY_TICKS: u32 = 10;
 
 /// The reason why a node's tasks stopped running.
 enum Stop {
@@ -39,7 +40,7 @@ enum Stop {
 #[derive(Debug)]
 pub(super) struct Turns {
     gate: Gate,
-    /// Chooses the blocking work that takes a tick.
+    /// Chooses the tick in which blocking work runs.
     rng: Mutex<ChaCha8Rng>,
     /// Wakes the future that waits for the end of the tick.
     waker: AtomicWaker,
@@ -47,7 +48,8 @@ pub(super) struct Turns {
     is_nudged: AtomicBool,
     /// The number of nudges that the tasks have seen since they last all waited.
     nudges: AtomicU32,
-    is_spinning: AtomicBool,
+    /// The number of ticks for which the tasks have been spinning.
+    spinning_ticks: AtomicU32,
 }
 
 impl Turns {
@@ -63,7 +65,7 @@ impl Turns {
             awaits_blocking_work: AtomicBool::new(false),
             is_nudged: AtomicBool::new(false),
             nudges: AtomicU32::new(0),
-            is_spinning: AtomicBool::new(false),
+            spinning_ticks: AtomicU32::new(0),
         });
         let [naming, starting, stopping, parking] = [(); 4].map(|()| turns.clone());
         let owner = context.clone();
@@ -90,28 +92,30 @@ impl Turns {
 
     fn on_idle(&self) {
         self.nudges.store(0, Relaxed);
-        if self.gate.is_holding.load(Relaxed) {
+        if self.gate.is_holding() {
             self.awaits_blocking_work.store(true, Relaxed);
             self.waker.wake();
         }
     }
 
-    /// Tells the node that its turn is taking long in real time.
-    pub(super) fn nudge(&self) {
+    /// Tells the node that its turn has taken this `time`, in real time.
+    pub(super) fn nudge(&self, time: Duration) {
+        // A task may be waiting for its blocking work without `await`.
+        if time >= OPENING_TIME && self.gate.is_holding() {
+            self.gate.open();
+        }
         self.is_nudged.store(true, Relaxed);
         self.waker.wake();
     }
 
-    /// Returns whether the node's tasks have kept waking each other without ever waiting.
+    /// Returns whether the node's tasks keep waking each other, and not only in one burst.
     pub(super) fn is_spinning(&self) -> bool {
-        self.is_spinning.load(Relaxed)
+        self.spinning_ticks.load(Relaxed) > RETRY_TICKS
     }
 
-    /// Executes the blocking work that is held.
+    /// Waits for the blocking work of a node that has been killed.
     pub(super) fn finish_blocking_work(&self) {
-        if self.gate.is_holding.load(Relaxed) {
-            self.gate.release();
-        }
+        self.gate.drain();
     }
 
     /// Runs the tasks of `runtime` until its clock reaches `tick`.
@@ -126,18 +130,24 @@ impl Turns {
             let _entered = context.enter();
             runtime.block_on(tokio::time::advance(TICK * missed));
         }
+        let spinning_ticks = self.spinning_ticks.swap(0, Relaxed);
+        let may_rest = spinning_ticks == 0
+            || spinning_ticks > 1
+                && spinning_ticks == RETRY_TICKS.pow(spinning_ticks.ilog(RETRY_TICKS));
+        let mut is_work_due = !may_rest;
         loop {
-            self.finish_blocking_work();
+            if is_work_due && self.gate.is_holding() {
+                self.gate.release();
+            }
             let _entered = context.enter();
-            let stop =
-                if self.is_spinning() { Stop::Spinning } else { runtime.block_on(self.wait()) };
+            let stop = if may_rest { runtime.block_on(self.wait()) } else { Stop::Spinning };
             match stop {
                 Stop::TickIsOver => return context.advance(1),
-                // Half of the blocking work takes a tick, which is about the time of a real disk.
-                Stop::BlockingWork if lock(&self.rng).random() => {}
+                // Blocking work takes a tick on average, which is about the time of a real disk.
+                Stop::BlockingWork if lock(&self.rng).random() => is_work_due = true,
                 Stop::BlockingWork => break,
                 Stop::Spinning => {
-                    self.is_spinning.store(true, Relaxed);
+                    self.spinning_ticks.store(spinning_ticks + 1, Relaxed);
                     break runtime.block_on(tokio::task::yield_now());
                 }
             }
@@ -167,63 +177,5 @@ impl Turns {
             Poll::Pending
         });
         stop.await
-    }
-}
-
-/// Holds the new threads of a runtime's blocking pool. The first that is released does all the queued
-/// work, in order.
-#[derive(Debug, Default)]
-struct Gate {
-    threads: Mutex<Threads>,
-    changed: Condvar,
-    is_holding: AtomicBool,
-}
-
-#[derive(Debug, Default)]
-struct Threads {
-    expected: u64,
-    released: u64,
-    passed: u64,
-    left: u64,
-    /// Whether the gate has stopped holding threads for good.
-    is_open: bool,
-}
-
-impl Gate {
-    fn expect_thread(&self) {
-        let mut threads = lock(&self.threads);
-        threads.expected += 1;
-        self.is_holding.store(!threads.is_open, Relaxed);
-    }
-
-    /// Waits until this thread is released. Returns the number of threads that have been.
-    fn pass(&self) -> u64 {
-        let is_held =
-            |threads: &mut Threads| !threads.is_open && threads.passed == threads.released;
-        let threads = self.changed.wait_while(lock(&self.threads), is_held);
-        let mut threads = threads.unwrap_or_else(PoisonError::into_inner);
-        threads.passed += 1;
-        threads.passed
-    }
-
-    fn leave(&self) {
-        lock(&self.threads).left += 1;
-        self.changed.notify_all();
-    }
-
-    /// Releases the threads one after another, and waits until they have left.
-    fn release(&self) {
-        let mut threads = lock(&self.threads);
-        while !threads.is_open && threads.left < threads.expected {
-            threads.released += 1;
-            self.changed.notify_all();
-            let is_working = |threads: &mut Threads| threads.left < threads.released;
-            let waited = self.changed.wait_timeout_while(threads, BLOCKING_TIMEOUT, is_working);
-            let (guard, result) = waited.unwrap_or_else(PoisonError::into_inner);
-            threads = guard;
-            threads.is_open = result.timed_out();
-        }
-        self.is_holding.store(false, Relaxed);
-        self.changed.notify_all();
     }
 }

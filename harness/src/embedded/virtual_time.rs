@@ -106,7 +106,7 @@ impl Simulation {
             idle_checks = if is_idle { idle_checks + 1 } else { 0 };
             last_tick = tick;
             let current = lock(&simulation.current).clone().filter(|_| is_idle);
-            current.iter().for_each(|(_, turns)| turns.nudge());
+            current.iter().for_each(|(_, turns)| turns.nudge(interval * idle_checks));
             if idle_checks == BLOCKED_SECONDS * CHECKS_PER_SECOND {
                 lock(&simulation.logs).iter().filter_map(Weak::upgrade).for_each(|log| log.save());
                 let node = current.map_or("`leads` or a destructor".into(), |it| it.0.to_string());

@@ -2,7 +2,7 @@
 //!
 //! Nothing here takes effect unless a test binary exports these functions under their C names. Even then,
 //! a thread gets the real ones until it sets a time or a seed. An allocator may call them, so they
-//! neither allocate nor lock.
+//! do not allocate, apart from what `dlsym` does at the first call.
 #![allow(unsafe_code)]
 
 use std::cell::Cell;
@@ -11,6 +11,22 @@ use std::time::Duration;
 thread_local! {
     static TIME: Cell<Option<Duration>> = const { Cell::new(None) };
     static RANDOM_STATE: Cell<Option<u64>> = const { Cell::new(None) };
+    static WALL_CLOCK: Cell<WallClock> = const { Cell::new(WallClock(None)) };
+}
+
+/// The latest reading of a thread's wall clock, and the virtual time at which it was taken.
+#[derive(Clone, Copy, Debug, Default)]
+#[cfg_attr(not(all(target_os = "linux", target_env = "gnu")), expect(dead_code))]
+pub struct WallClock(Option<(Duration, Duration)>);
+
+/// Returns the state of this thread's wall clock.
+pub fn wall_clock() -> WallClock {
+    WALL_CLOCK.get()
+}
+
+/// Continues the wall clock of another thread on this one.
+pub fn set_wall_clock(clock: WallClock) {
+    WALL_CLOCK.set(clock);
 }
 
 /// Sets the time that the clocks of this thread have run, or makes them real. Returns the earlier value.
@@ -28,7 +44,6 @@ pub use glibc::{clock_gettime, getrandom, syscall};
 
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod glibc {
-    use std::cell::Cell;
     use std::ffi::{CStr, c_int, c_long, c_uint, c_void};
     use std::sync::atomic::{AtomicPtr, Ordering::Relaxed};
     use std::time::Duration;
@@ -36,15 +51,10 @@ mod glibc {
     use rand::{Rng, SeedableRng};
     use rand_chacha::ChaCha8Rng;
 
-    use super::{RANDOM_STATE, TIME};
+    use super::{RANDOM_STATE, TIME, WALL_CLOCK, WallClock};
 
     /// The wall clock at the start of every run: 2027-01-01 in UTC.
     const WALL_CLOCK_START: Duration = Duration::from_secs(1_798_761_600);
-
-    thread_local! {
-        /// The latest reading of the wall clock, and the virtual time at which it was taken.
-        static LATEST_READING: Cell<[Duration; 2]> = const { Cell::new([Duration::MAX; 2]) };
-    }
 
     /// Returns the address of the C library's function `name`, and keeps it in `cache`.
     fn real(name: &CStr, cache: &AtomicPtr<c_void>) -> *mut c_void {
@@ -74,13 +84,12 @@ mod glibc {
     }
 
     /// Reads the wall clock at the virtual `time`. As on a real one, no two readings are equal.
-    fn wall_clock(time: Duration) -> Duration {
-        let [latest, latest_time] = LATEST_READING.get();
-        let reading = match latest_time == time {
-            true => latest + Duration::from_nanos(1),
-            false => WALL_CLOCK_START + time,
+    fn read_wall_clock(time: Duration) -> Duration {
+        let reading = match WALL_CLOCK.get().0 {
+            Some((latest, latest_time)) if latest_time == time => latest + Duration::from_nanos(1),
+            _ => WALL_CLOCK_START + time,
         };
-        LATEST_READING.set([reading, time]);
+        WALL_CLOCK.set(WallClock(Some((reading, time))));
         reading
     }
 
@@ -103,7 +112,7 @@ mod glibc {
     pub unsafe fn clock_gettime(clock: c_int, result: *mut c_void) -> c_int {
         let result = result.cast::<libc::timespec>();
         let reading = TIME.get().and_then(|time| match clock {
-            libc::CLOCK_REALTIME | libc::CLOCK_REALTIME_COARSE => Some(wall_clock(time)),
+            libc::CLOCK_REALTIME | libc::CLOCK_REALTIME_COARSE => Some(read_wall_clock(time)),
             libc::CLOCK_MONOTONIC
             | libc::CLOCK_MONOTONIC_COARSE
             | libc::CLOCK_MONOTONIC_RAW

@@ -79,6 +79,9 @@ impl<const KIND: u8> Embedded for Failover<KIND> {
 
     async fn perform(&self, operation: &Operation) -> Attempt {
         if self.leads().is_none() {
+            if KIND == LOGS && self.node == Node(3) {
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
             return Attempt::Elsewhere { leader: Some(Node(1)), why: "a backup".into() };
         }
         match KIND {
@@ -267,8 +270,8 @@ fn rust_log_selects_the_events() {
 fn messages_are_logged_on_request_with_the_place_that_sent_them() {
     let source = include_str!("rust_test_output.rs");
     let line_of = |code: &str| source.lines().position(|line| line.contains(code)).unwrap() + 1;
-    let sent = format!("of {}:{}:", file!(), line_of("network.send(backup"));
-    let called = format!("of {}:{}:", file!(), line_of("network.call(Node(1)"));
+    let sent = format!("sent at {}:{}:", file!(), line_of("network.send(backup"));
+    let called = format!("sent at {}:{}:", file!(), line_of("network.call(Node(1)"));
     for (value, has_lost, has_delivered) in
         [("info", false, false), ("rashomon=debug", true, false), ("rashomon=trace", true, true)]
     {
@@ -289,6 +292,20 @@ fn messages_are_logged_on_request_with_the_place_that_sent_them() {
         let is_cut = |line: &&str| (190_000_000..1_210_000_000).contains(&time_and_node(line).0);
         assert!(losses.all(|line| line.starts_with("start") || is_cut(&line)), "{output}");
     }
+}
+
+#[test]
+fn only_a_late_redirect_of_an_update_is_logged_by_default() {
+    let results = |level: &str| {
+        let dir = TestDir::new();
+        run(&dir, "logs", "--keep-valid --roam", &[("RUST_LOG", level)]);
+        Vec::from_iter(logged(&dir).into_iter().filter(|line| line.contains("`perform` of")))
+    };
+    let late = results("info");
+    let is_late = |line: &String| line.contains("n3 INFO") && line.contains("of write");
+    assert!(!late.is_empty() && late.iter().all(is_late), "{late:?}");
+    assert!(late.iter().all(|line| line.contains("returned Elsewhere")), "{late:?}");
+    assert!(results("rashomon::client=debug").iter().any(|line| line.contains("returned Done")));
 }
 
 #[test]

@@ -21,6 +21,7 @@ const HANGS_AT_RESTART: u8 = 5;
 const TRUSTS_ORDER_OF_CALLS: u8 = 6;
 const FAILS_AT_RESTART: u8 = 7;
 const OPENS_SOCKET_ONCE: u8 = 8;
+const WAITS_WITHOUT_AWAIT: u8 = 9;
 
 /// How [`FAILS_AT_RESTART`] fails.
 static FAILURE: AtomicUsize = AtomicUsize::new(0);
@@ -68,6 +69,11 @@ impl<const KIND: u8> Primary<KIND> {
                 });
                 while parts.recv().await.is_some() {}
                 fs::write(path, text)
+            }
+            WAITS_WITHOUT_AWAIT => {
+                let (sender, result) = std::sync::mpsc::channel();
+                tokio::task::spawn_blocking(move || sender.send(fs::write(path, text)));
+                result.recv().unwrap()
             }
             _ => fs::write(path, text),
         }
@@ -150,7 +156,8 @@ fn a_kill_lands_between_two_file_operations() {
 }
 
 #[test]
-fn blocking_work_may_wait_for_the_tasks_of_its_node() {
+fn blocking_work_and_tasks_may_wait_for_each_other() {
+    simulated::<WAITS_WITHOUT_AWAIT>(ONE_KILL).run();
     simulated::<STREAMS_FROM_BLOCKING_WORK>(ONE_KILL).run();
 }
 
