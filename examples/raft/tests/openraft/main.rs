@@ -11,9 +11,11 @@ use openraft::network::{RPCOption, RaftNetworkFactory, v2::RaftNetworkV2};
 use openraft::raft::{AppendEntriesRequest, AppendResult, SnapshotResponse};
 use openraft::raft::{VoteRequest, VoteResponse};
 use openraft::type_config::alias::{SnapshotOf, VoteOf};
-use openraft::{BasicNode, Config, Raft, ReadPolicy};
+use openraft::{BasicNode, Raft, ReadPolicy};
 use rashomon::prelude::*;
 use storage::{Log, Map, StateMachine, Types};
+
+rashomon::virtual_std!();
 
 #[test]
 fn is_linearizable() {
@@ -29,14 +31,11 @@ impl Embedded for Store {
     const NAME: &str = "openraft";
 
     async fn start(setup: Setup) -> Result<Self, StartError> {
-        // openraft chooses election timeouts with an unseeded generator, so leave it no choice.
-        let election_timeout_min = 150 + setup.seed() % 150;
-        let election_timeout_max = election_timeout_min + 1;
-        let config = Config { election_timeout_min, election_timeout_max, ..storage::config() };
         let log = Log(setup.disk("log"));
         let state = StateMachine::recover(setup.disk("snapshot"));
         let link = Link { network: setup.network(), to: setup.node };
-        let raft = Raft::new(setup.node.0, Arc::new(config), link, log, state.clone()).await?;
+        let config = Arc::new(storage::config());
+        let raft = Raft::new(setup.node.0, config, link, log, state.clone()).await?;
         if setup.node == Node(1) && !raft.is_initialized().await? {
             let members = setup.nodes().map(|node| (node.0, BasicNode::default()));
             raft.initialize(members.collect::<BTreeMap<_, _>>()).await?;

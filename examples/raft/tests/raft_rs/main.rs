@@ -11,6 +11,8 @@ use raft::{Config, RawNode, StateRole, eraftpb::Message};
 use rashomon::prelude::*;
 use storage::{Disk, StateMachine};
 
+rashomon::virtual_std!();
+
 #[test]
 fn is_linearizable() {
     Test::<Store>::new().simulated().seeds(1..=100).run();
@@ -47,13 +49,9 @@ impl Embedded for Store {
     async fn start(setup: Setup) -> Result<Self, StartError> {
         let disk = Disk::open(setup.disk("raft"), setup.nodes().map(|node| node.0.into()));
         let machine = StateMachine::recover(&disk, setup.seed());
-        // raft-rs chooses election timeouts with an unseeded generator, so leave it no choice.
-        let timeout = 10 + setup.seed() as usize % 10;
         let config = Config {
             applied: machine.applied,
             election_tick: 10,
-            min_election_tick: timeout,
-            max_election_tick: timeout + 1,
             check_quorum: true,
             pre_vote: true,
             ..Config::new(setup.node.0.into())
@@ -62,11 +60,9 @@ impl Embedded for Store {
         let state = Arc::new(Mutex::new((raft, machine)));
         let store = Store { state, network: setup.network() };
         let ticked = store.clone();
-        // Nodes with the same timeout must not tie for ever.
-        let tick = Duration::from_millis(20 + u64::from(setup.node.0));
         tokio::spawn(async move {
             loop {
-                tokio::time::sleep(tick).await;
+                tokio::time::sleep(Duration::from_millis(20)).await;
                 ticked.step(|raft, _| storage::tick(raft));
             }
         });
