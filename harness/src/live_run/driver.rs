@@ -235,9 +235,14 @@ impl LiveDriver {
         ));
         let (watched, findings, errors) = (cluster.clone(), journal.clone(), inputs.clone());
         tasks.spawn(async move {
+            let mut probed = Instant::now();
             loop {
                 tokio::time::sleep(crate::run::WATCH_INTERVAL).await;
-                findings.fail_if_short(Shortage::probe());
+                // This starts a thread, so it keeps to real time even if tokio's is virtual.
+                if probed.elapsed() >= crate::run::WATCH_INTERVAL {
+                    findings.fail_if_short(Shortage::probe());
+                    probed = Instant::now();
+                }
                 findings.collect_from_cluster(&**watched.read().await);
                 let processes = watched.read().await.processes();
                 findings.stalls.set_node_pids(processes.into_iter().map(|(_, pid)| pid).collect());
@@ -326,6 +331,7 @@ impl LiveDriver {
         run.step(0, Input::Begin);
         loop {
             if run.take_late_write_query() {
+                recorder.flush();
                 let is_missing =
                     may_be_late(plan, directory, run.completed_operations(), is_real_time).await;
                 run.on_late_writes_checked(now(), is_missing);

@@ -141,6 +141,14 @@ pub(crate) struct RunControl {
     pub(crate) waived: Vec<FindingKind>,
 }
 
+impl RunControl {
+    /// Returns whether a thread checks the history while it is recorded. It would interrupt virtual
+    /// time at a different point in each repetition.
+    pub(super) fn follows_history(&self, system: &dyn System) -> bool {
+        !system.has_virtual_time() || self.until_violation
+    }
+}
+
 impl Default for RunControl {
     fn default() -> Self {
         RunControl {
@@ -260,7 +268,8 @@ pub(crate) async fn run_and_record(
     if plan.workload.commands().is_some() {
         cluster.read().await.sync_data()?;
     }
-    let recorder = Arc::new(Recorder::create(&directory.new_history(plan.is_long()))?);
+    let history = directory.new_history(plan.is_long());
+    let recorder = Arc::new(Recorder::with_buffer(&history, !control.follows_history(system))?);
     tally.began.get_or_init(|| recorder.began());
     cluster.read().await.begin(recorder.began());
     if control.has_unstated_clocks == Some(true) {
@@ -305,6 +314,7 @@ pub(crate) async fn run_and_record(
     if has_recovered && driver.has_survived_faults() && !is_maelstrom(&plan.store) {
         let report = |what: &str| watcher.say(recorder.elapsed(), what);
         let limit = (control.recovery_timeout, stalls);
+        recorder.flush();
         tokio::select! {
             biased;
             () = wait_until_set(&mut control.stop) => {}

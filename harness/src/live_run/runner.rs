@@ -217,8 +217,7 @@ impl<'a> Runner<'a> {
             requests.keep_requests();
             _ = violation_sender.send(Some(found));
         };
-        // The thread would interrupt virtual time at a different point in each repetition.
-        let is_followed = !system.has_virtual_time() || control.until_violation;
+        let is_followed = control.follows_history(system);
         let checker_thread =
             is_followed.then(|| CheckerThread::start(plan, directory, on_violation));
         let stop = control.stop.clone();

@@ -3,10 +3,11 @@
 //! The timestamp and index are assigned under one lock, so lines are ordered by time. Each event is
 //! a single `write`, so a killed harness loses at most the line it was writing, which `rashomon
 //! check` reports as a warning. A long run's history is compressed, and can lose the last second.
+//! One in virtual time is buffered, and can lose the last few kilobytes.
 //! Nothing is written after a failed write, so the file is always a gap-free prefix of the history.
 
 use std::fs::{self, File};
-use std::io::{self, Write};
+use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -22,6 +23,9 @@ use crate::judge::evidence::Evidence;
 use crate::plan::Plan;
 #[doc(inline)]
 pub use crate::run::entry::Entry;
+
+/// The size of the buffer for a history that nobody follows.
+const BUFFER_BYTES: usize = 8 << 10;
 
 /// An error writing the history, for example because the disk is full.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -57,19 +61,19 @@ struct RecorderState {
 /// The output file, plain or compressed.
 #[derive(Debug)]
 enum HistoryFile {
-    Plain(File),
+    Plain(BufWriter<File>),
     Compressed(CompressedWriter),
 }
 
 impl HistoryFile {
     /// Creates the file, which is compressed if its name is [`Rotated::FIRST`].
-    fn create(path: &Path) -> io::Result<Self> {
+    fn create(path: &Path, buffer_bytes: usize) -> io::Result<Self> {
         let file = File::create(path)?;
         let is_compressed = path.ends_with(Rotated::FIRST);
         Ok(if is_compressed {
             HistoryFile::Compressed(CompressedWriter::new(file, path, PART_BYTES))
         } else {
-            HistoryFile::Plain(file)
+            HistoryFile::Plain(BufWriter::with_capacity(buffer_bytes, file))
         })
     }
 
@@ -83,7 +87,7 @@ impl HistoryFile {
     /// Syncs all written data to disk.
     fn finish(&mut self) -> io::Result<()> {
         match self {
-            HistoryFile::Plain(file) => file.sync_data(),
+            HistoryFile::Plain(file) => file.flush().and_then(|()| file.get_ref().sync_data()),
             HistoryFile::Compressed(compressed) => compressed.finish(),
         }
     }
@@ -96,8 +100,13 @@ impl Recorder {
     /// # Errors
     /// Fails if the file cannot be created.
     pub fn create(path: &Path) -> Result<Self, HistoryLost> {
+        Self::with_buffer(path, false)
+    }
+
+    /// Like [`Recorder::create`]. If `is_buffered`, events may wait for [`Recorder::flush`].
+    pub(crate) fn with_buffer(path: &Path, is_buffered: bool) -> Result<Self, HistoryLost> {
         let path = path.to_owned();
-        let file = match HistoryFile::create(&path) {
+        let file = match HistoryFile::create(&path, if is_buffered { BUFFER_BYTES } else { 0 }) {
             Ok(file) => file,
             Err(error) => return Err(HistoryLost { path, source: Arc::new(error) }),
         };
@@ -164,6 +173,15 @@ impl Recorder {
             self.failed.notify_one();
         }
         time
+    }
+
+    /// Writes any buffered events, so that the file can be read. What fails to be written stays in
+    /// the buffer, and is tried again with later events.
+    pub(crate) fn flush(&self) {
+        let mut state = self.state.lock().expect("the recorder's lock is not poisoned");
+        if let (None, HistoryFile::Plain(file)) = (state.failure.clone(), &mut state.file) {
+            let _ = file.flush();
+        }
     }
 
     /// Marks the workload as stopped. Operations that succeed later do not count towards a VALID
@@ -238,7 +256,7 @@ fn rewrite(path: &Path, produce: impl FnOnce(EventWriter<'_>) -> io::Result<()>)
     let staged = staging.join(path.file_name().unwrap_or_default());
     let stage = || {
         fs::create_dir(&staging)?;
-        let (mut file, mut line) = (HistoryFile::create(&staged)?, Vec::new());
+        let (mut file, mut line) = (HistoryFile::create(&staged, BUFFER_BYTES)?, Vec::new());
         produce(&mut |event| {
             line.clear();
             jsonl::write_event(&mut line, event).and_then(|()| file.write(&line))
@@ -327,12 +345,35 @@ mod tests {
         let (_dir, recorder) = recorder();
         let replace_file = |file| std::mem::replace(&mut recorder.state.lock().unwrap().file, file);
         let first = recorder.record(final_reads());
-        let writable = replace_file(HistoryFile::Plain(File::open(recorder.path()).unwrap()));
+        let read_only = BufWriter::with_capacity(0, File::open(recorder.path()).unwrap());
+        let writable = replace_file(HistoryFile::Plain(read_only));
         recorder.record(final_reads());
         replace_file(writable);
         recorder.record(final_reads());
         assert!(recorder.finish().is_err());
         assert_eq!(recorded_times(&recorder), [first]);
+    }
+
+    #[test]
+    fn a_buffered_history_is_whole_after_a_flush_and_at_the_end() {
+        let dir = tempfile::tempdir().unwrap();
+        let recorder = Recorder::with_buffer(&dir.path().join("history.jsonl"), true).unwrap();
+        let mut times = vec![recorder.record(final_reads())];
+        assert_eq!(fs::metadata(recorder.path()).unwrap().len(), 0);
+        recorder.flush();
+        assert_eq!(recorded_times(&recorder), times);
+        times.extend((0..1_000).map(|_| recorder.record(final_reads())));
+        recorder.finish().unwrap();
+        assert_eq!(recorded_times(&recorder), times);
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn a_buffered_history_that_cannot_be_written_is_lost() {
+        let recorder = Recorder::with_buffer(Path::new("/dev/full"), true).unwrap();
+        recorder.record(final_reads());
+        recorder.flush();
+        assert!(recorder.finish().is_err());
     }
 
     #[test]
