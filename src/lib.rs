@@ -42,6 +42,8 @@
 //! any system, `rashomon-nemesis` defines faults, and `rashomon-simulator` runs a protocol in virtual
 //! time.
 
+#![allow(clippy::test_attr_in_doctest, reason = "the target `guide` of rashomon-campaign runs it")]
+
 // The modules other than `prelude` are internal. ARCHITECTURE.md describes them.
 pub mod cli;
 pub mod compare;

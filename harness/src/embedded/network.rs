@@ -54,7 +54,7 @@ impl<E: Embedded> Network<E> {
     pub fn send<R>(&self, to: Node, receive: impl FnOnce(&E) -> R + Clone + Send + 'static) {
         let envelope = Envelope::new("message", &self.sender, to, Location::caller());
         self.transmit(envelope, MessageLink::send, |target| {
-            target.deliver(|peer| drop(receive(peer)))
+            target.deliver(|peer| drop(receive(peer)));
         });
     }
 

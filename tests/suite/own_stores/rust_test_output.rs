@@ -315,7 +315,8 @@ fn panics_go_into_the_log_and_not_to_the_output() {
     assert!(output.contains("VIOLATION in failover"), "{output}");
     // The only panic that Rust prints is that of the test.
     assert_eq!(output.lines().filter(|line| line.starts_with("thread '")).count(), 1, "{output}");
-    assert!(output.matches("a backup serves").count() <= 3, "{output}");
+    // The log, the kind of violation, its example and its identity have it once each.
+    assert_eq!(output.matches("a backup serves").count(), 4, "{output}");
     let log = logged(&dir).join("\n");
     assert!(log.contains(&format!("ERROR panicked at {}", file!())), "{log}");
     assert!(log.contains("::perform"), "no backtrace: {log}");
