@@ -313,6 +313,7 @@ fn run_on_real_processes(
                     .stop_on(stop.clone())
                     .recovery_timeout(options.plan.recovery.timeout)
                     .with_probe(suffix.is_empty())
+                    .without_majority_rule()
                     .waive(capabilities.comparison_waiver(&plan));
                 let load = if suffix.is_empty() { "" } else { " under contention" };
                 progress

@@ -170,7 +170,8 @@ impl RetryingClient {
             let endpoint = endpoint_or_next(&endpoints, retry.node);
             retry.node = endpoint.node;
             let attempt = self.connection.send(endpoint, operation, remaining()).await;
-            if let Some(node) = self.connection.take_redirect().filter(|_| !self.handle.sticky) {
+            let takes_detours = !self.handle.sticky && self.fails_over;
+            if let Some(node) = self.connection.take_redirect().filter(|_| takes_detours) {
                 self.detour = Some((node, DETOUR_OPERATIONS));
             }
             let before = retry.clone();

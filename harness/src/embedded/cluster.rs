@@ -323,11 +323,8 @@ impl<E: Embedded> Cluster for EmbeddedCluster<E> {
         lock(&self.bypass).finding()
     }
 
-    /// Checks only that the cluster is serving. Diverged replicas are detected later, by the final
-    /// reads.
-    fn settled<'a>(&'a self, _nodes: &'a BTreeSet<Node>) -> BoxFuture<'a, Result<(), Unsettled>> {
-        let leaderless = Unsettled { why: "no node is the leader".into(), state: 0 };
-        Box::pin(async { self.handle.is_serving().await.then_some(()).ok_or(leaderless) })
+    fn settled<'a>(&'a self, nodes: &'a BTreeSet<Node>) -> BoxFuture<'a, Result<(), Unsettled>> {
+        Box::pin(async { self.handle.settled(nodes, &BTreeSet::new()).await })
     }
 
     fn stop(self: Box<Self>) -> BoxFuture<'static, ()> {

@@ -29,13 +29,16 @@ use std::net::SocketAddr;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use crate::guarantees::Guarantees;
 use crate::operation::Operation;
 use crate::plan::{Hosting, Plan};
 use crate::retry::Attempt;
 use crate::run::run_dir::RunDir;
-use crate::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
+use crate::system::{
+    BoxFuture, Cluster, DEFAULT_ELECTION_TIME, Profile, Properties, System, SystemError, Unsuitable,
+};
 use rashomon_nemesis::{FaultKind, FaultKinds, Node};
 
 use cluster::EmbeddedCluster;
@@ -56,6 +59,12 @@ pub trait Embedded: Send + Sync + Sized + 'static {
     const FUNCTIONS: &[&str] = &["read", "write", "cas"];
     /// Whether the store has a leader.
     const HAS_LEADER: bool = true;
+    /// Whether the store claims that any majority of its nodes accepts writes while the others are down
+    /// or cut off. Without this claim, a majority must do so only if it has done so earlier in the run.
+    const SURVIVES_MINORITY: bool = false;
+    /// The time after which a lost leader has certainly been replaced. Faults are timed by it, and a
+    /// majority gets ten times as long to accept a write.
+    const ELECTION_TIME: Option<Duration> = None;
 
     /// Starts a node, for the first time or after a crash. Must not wait for other nodes.
     fn start(setup: Setup) -> impl Future<Output = Result<Self, StartError>> + Send;
@@ -66,6 +75,12 @@ pub trait Embedded: Send + Sync + Sized + 'static {
 
     /// Returns the node's term if it is the leader. Needed only with [`Self::HAS_LEADER`].
     fn leads(&self) -> Option<u64> {
+        None
+    }
+
+    /// Returns the position of the last log entry that the node has applied. After the faults, all nodes
+    /// must then reach the same position.
+    fn applied(&self) -> Option<u64> {
         None
     }
 }
@@ -167,6 +182,18 @@ impl<E: Embedded> System for InProcess<E> {
             survives_disk_loss: false,
             trusts_clocks: false,
         })
+    }
+
+    fn properties(&self) -> Properties {
+        Properties::default().surviving_minority(E::SURVIVES_MINORITY)
+    }
+
+    fn election_time(&self) -> Duration {
+        E::ELECTION_TIME.unwrap_or(DEFAULT_ELECTION_TIME)
+    }
+
+    fn declares_election_time(&self) -> bool {
+        E::ELECTION_TIME.is_some()
     }
 
     fn start<'a>(

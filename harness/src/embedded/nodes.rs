@@ -126,16 +126,38 @@ impl<E> Nodes<E> {
 /// The clients' view of the nodes.
 pub(super) struct Api<E>(pub(super) Arc<Nodes<E>>);
 
-impl<E: Embedded> DatabaseApi for Api<E> {
-    fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, StatusResult> {
-        let running = self.0.target(endpoint.node).filter(|target| !target.is_paused);
+impl<E: Embedded> Api<E> {
+    /// Returns the status that `read` finds at `node`.
+    fn query(
+        &self,
+        node: Node,
+        read: impl FnOnce(&E) -> NodeStatus,
+    ) -> BoxFuture<'_, StatusResult> {
+        let running = self.0.target(node).filter(|target| !target.is_paused);
         let status = running.and_then(|target| {
             // In virtual time, each runtime has its own clock.
             let _entered = target.runtime.enter();
-            let term = target.context.catch_panic(|| target.node.leads())?;
-            Some(NodeStatus { leads: term.is_some(), term: term.unwrap_or(0), index: 0 })
+            target.context.catch_panic(|| read(&target.node))
         });
         Box::pin(async move { status.ok_or_else(|| NotServing::silent("it is down or paused")) })
+    }
+}
+
+impl<E: Embedded> DatabaseApi for Api<E> {
+    fn status(&self, endpoint: Endpoint) -> BoxFuture<'_, StatusResult> {
+        self.query(endpoint.node, |node| {
+            let term = node.leads();
+            NodeStatus { leads: term.is_some(), term: term.unwrap_or(0), index: 0 }
+        })
+    }
+
+    /// Leaves out the term, which only the leader reports.
+    fn final_status(&self, endpoint: Endpoint) -> BoxFuture<'_, StatusResult> {
+        self.query(endpoint.node, |node| NodeStatus {
+            leads: node.leads().is_some(),
+            term: 0,
+            index: node.applied().unwrap_or(0),
+        })
     }
 
     fn connect(

@@ -128,11 +128,20 @@ impl<E: Embedded> System for TestedStore<E> {
     }
 
     fn properties(&self) -> Properties {
-        let mut properties = self.settings.properties.clone();
+        let mut properties =
+            self.settings.properties.clone().surviving_minority(E::SURVIVES_MINORITY);
         if self.has_virtual_time() {
             properties.virtual_time = Some(Arc::new(Self::new(self.settings.clone())));
         }
         properties
+    }
+
+    fn election_time(&self) -> Duration {
+        self.store.election_time()
+    }
+
+    fn declares_election_time(&self) -> bool {
+        self.store.declares_election_time()
     }
 
     fn repeat_command(&self, plan: &Plan) -> Option<String> {

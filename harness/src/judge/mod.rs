@@ -50,7 +50,7 @@ pub(crate) use caveat::matching_caveats;
 pub use caveat::{Caveat, Trigger};
 pub(crate) use coverage::error_responses_message;
 pub use coverage::{coverage, functions};
-pub(crate) use failover::{HealingStarts, missed_failover};
+pub(crate) use failover::missed_failover;
 pub use long_runs::Digest;
 #[doc(hidden)]
 pub use violation::{FIRST_START, TERM_WENT_BACK};

@@ -11,6 +11,7 @@ use crate::facts::WarningKind::{
 };
 use crate::plan::Plan;
 use crate::results::Results;
+use crate::run::failover::Failover;
 use crate::run::fault_log::FaultSpan;
 use crate::text::figures::{count, span};
 use crate::workload::commands::Properties;
@@ -64,20 +65,16 @@ pub(super) fn mostly_unavailable(results: &Results, history: &History) -> Option
     }
 }
 
-/// Returns the total length of the first outage of each default random fault, if the store ended it
-/// before the fault was healed. Such faults wait for that on purpose.
+/// Returns the total length of the outages that ended with a failover, if the faults were default random
+/// ones. Such faults wait for that on purpose.
 fn failover_time(results: &Results, history: &History) -> u64 {
-    let mut successes = success_times(history);
-    successes.sort_unstable();
-    let shortest = shortest_outage_ns(&results.plan);
-    let failover = |fault: &FaultSpan| {
-        let first = successes.partition_point(|time| *time < fault.from_ns).saturating_sub(1);
-        let during = successes[first..].windows(2).take_while(|pair| Some(pair[1]) <= fault.to_ns);
-        during.map(|pair| pair[1] - pair[0].max(fault.from_ns)).find(|gap| *gap >= shortest)
-    };
-    let faults =
-        results.coverage.faults.iter().filter(|_| results.plan.faults.has_default_timing());
-    faults.filter_map(failover).sum()
+    if !results.plan.faults.has_default_timing() {
+        return 0;
+    }
+    let failovers = Failover::all(history.named_events());
+    let outages =
+        failovers.iter().filter(|failover| failover.served.is_some()).map(Failover::outage);
+    outages.filter(|outage| *outage >= shortest_outage_ns(&results.plan)).sum()
 }
 
 /// The time of a workload during which no operation succeeded.

@@ -11,7 +11,6 @@ use tokio::time::timeout;
 
 use super::client_problems::ClientProblems;
 use super::driver::{FindingLog, TaskResult};
-use super::final_writes::AcceptedUpdates;
 use super::live::{Tally, wait_until_set};
 use crate::facts::{at_time, is_mismatch};
 use crate::operation::{Answer, Operation, Outcome};
@@ -31,7 +30,7 @@ pub(super) struct ClientTask {
     pub(super) client: Box<dyn Client>,
     pub(super) worker: Worker,
     pub(super) workload: WorkloadName,
-    /// Whether the operations belong to the history, unlike those of the probe.
+    /// Whether the operations belong to the history, unlike those of the probe and the final writes.
     pub(super) is_recorded: bool,
     pub(super) names: NodeNames,
     /// Hard timeout for one operation.
@@ -39,7 +38,6 @@ pub(super) struct ClientTask {
     pub(super) journal: Arc<FindingLog>,
     pub(super) problems: Arc<ClientProblems>,
     pub(super) tally: Arc<Tally>,
-    pub(super) updates: Arc<AcceptedUpdates>,
 }
 
 impl ClientTask {
@@ -101,7 +99,6 @@ impl ClientTask {
             }
             _ => self.record_completion(operation, &mut answer),
         }
-        self.updates.record(self.workload, operation, &answer.outcome);
         let has_failed = !matches!(answer.outcome, Outcome::Ok(_));
         let problems = self.take_problems();
         self.problems.add(&self.worker, problems, has_failed);
@@ -231,7 +228,6 @@ mod tests {
             journal: Arc::new(journal),
             problems: Arc::new(ClientProblems::new(&plan(""), Instant::now())),
             tally: Arc::default(),
-            updates: Arc::default(),
         };
         let (inputs, _inbox) = mpsc::unbounded_channel();
         task.run(0, operations, inputs, watch::channel(false).1).await;

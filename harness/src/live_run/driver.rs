@@ -18,14 +18,14 @@ use super::client_problems::ClientProblems;
 use super::client_task::ClientTask;
 use super::commands::{CommandReport, DriverLink};
 use super::directive_tasks::DirectiveTasks;
-use super::final_writes::AcceptedUpdates;
 use super::late_writes::may_be_late;
-use super::live::{RunControl, RunError, Tally, Watcher, wait_until_set};
+use super::live::{RunControl, RunError, Tally, Watcher, wait_until_set, with_panic};
 use super::memory::MemoryMonitor;
+use super::monitor::has_evident_violation;
 use super::stalls::{PATIENCE, StallAllowance, Stalls};
 use super::timeouts::{CallTimeouts, with_timeout};
 use crate::facts::at_time;
-use crate::judge::{FIRST_START, HealingStarts};
+use crate::judge::FIRST_START;
 use crate::operation::Operation;
 use crate::plan::Plan;
 use crate::run::Worker;
@@ -180,8 +180,6 @@ pub(super) struct LiveDriver {
     /// Set to true to stop the client tasks.
     is_over: watch::Sender<bool>,
     client_problems: Arc<ClientProblems>,
-    pub(super) updates: Arc<AcceptedUpdates>,
-    pub(super) healing_starts: HealingStarts,
     pub(super) late_writes: Option<LateWriteOutcome>,
     /// Operation queues, indexed by client.
     clients: Vec<mpsc::UnboundedSender<Operation>>,
@@ -281,8 +279,6 @@ impl LiveDriver {
             client_tasks: JoinSet::new(),
             is_over: watch::Sender::new(false),
             client_problems: Arc::new(ClientProblems::new(plan, recorder.began())),
-            updates: Arc::default(),
-            healing_starts: HealingStarts::new(),
             late_writes: None,
             interrupt,
             latest_leader: watch::Sender::new(None),
@@ -336,6 +332,15 @@ impl LiveDriver {
                     may_be_late(plan, directory, run.completed_operations(), is_real_time).await;
                 run.on_late_writes_checked(now(), is_missing);
                 self.late_writes = run.late_write_outcome();
+            }
+            if run.take_history_query() {
+                recorder.flush();
+                let has_violation =
+                    self.has_seen_violation || has_evident_violation(plan, directory).await;
+                run.on_history_checked(now(), has_violation);
+            }
+            if let Some(finding) = run.take_missed_deadline() {
+                self.record_missed_deadline(with_panic(finding, directory), allowance.as_ref());
             }
             if let Some(nodes) = run.take_survivor_query() {
                 self.spawn_survivor_query(nodes, survivors.clone());
@@ -436,9 +441,27 @@ impl LiveDriver {
 
     /// Returns `recovery`, without a failure for which the machine may be to blame.
     fn weigh(&self, mut recovery: Recovery, allowance: Option<&StallAllowance>) -> Recovery {
-        if recovery.missing.is_some() {
-            self.journal.fail_if_short(Shortage::of_ports().or_else(Shortage::probe));
+        if let Some(obstacle) = &recovery.missing
+            && self.blames_machine(obstacle, allowance)
+        {
+            recovery.missing = None;
         }
+        recovery
+    }
+
+    /// Records the `finding` that a majority has not served, unless a crash or the machine explains it.
+    fn record_missed_deadline(&self, finding: Finding, allowance: Option<&StallAllowance>) {
+        if !self.journal.has_violation()
+            && !self.blames_machine(&finding.message, allowance)
+            && self.journal.check_infrastructure().is_ok()
+        {
+            self.journal.record_finding(finding);
+        }
+    }
+
+    /// Returns whether the machine may be to blame for `obstacle`, a missed deadline. If so, records that.
+    fn blames_machine(&self, obstacle: &str, allowance: Option<&StallAllowance>) -> bool {
+        self.journal.fail_if_short(Shortage::of_ports().or_else(Shortage::probe));
         let doubt = if allowance.is_some_and(StallAllowance::is_used_up) {
             format!(
                 "the machine was too busy for over {} s to tell whether the store recovers; run \
@@ -450,13 +473,11 @@ impl LiveDriver {
              its CPUs busy even before any fault; use an optimised build, fewer nodes or a lower --rate"
                 .to_owned()
         } else {
-            return recovery;
+            return false;
         };
-        if let Some(obstacle) = recovery.missing.take() {
-            let message = format!("{doubt}: {}", redact(&obstacle));
-            self.journal.record_finding(Finding::new(FindingKind::Interrupted, message));
-        }
-        recovery
+        let message = format!("{doubt}: {}", redact(obstacle));
+        self.journal.record_finding(Finding::new(FindingKind::Interrupted, message));
+        true
     }
 
     fn inform_commands(&mut self, run: &Run) {
@@ -524,11 +545,6 @@ impl LiveDriver {
         None
     }
 
-    /// Returns whether a fault has been injected, and no violation has been seen.
-    pub(super) fn has_survived_faults(&self) -> bool {
-        self.status.borrow().has_injected && !self.has_seen_violation
-    }
-
     /// Returns whether the workload was stopped early because of a violation.
     pub(super) fn is_stopped_by_violation(&self) -> bool {
         self.is_stopped_by_violation
@@ -570,20 +586,19 @@ impl LiveDriver {
         let index = self.clients.len();
         self.clients.push(operations);
         // Another node's answer would hide that a restarted node lags.
-        if run.is_probe_client(index) {
+        if run.is_unrecorded(index) {
             client.disable_failover();
         }
         let task = ClientTask {
             client,
             worker,
             workload: self.workload,
-            is_recorded: !run.is_probe_client(index),
+            is_recorded: !run.is_unrecorded(index),
             names: run.names().clone(),
             operation_timeout: self.operation_timeout,
             journal: self.journal.clone(),
             problems: self.client_problems.clone(),
             tally: self.tally.clone(),
-            updates: self.updates.clone(),
         };
         self.client_tasks.spawn(task.run(
             index,
@@ -619,10 +634,6 @@ impl LiveDriver {
                 });
             }
             effect => {
-                if let Effect::Apply { ends, .. } = &effect {
-                    let now = nanoseconds(self.recorder.elapsed());
-                    self.healing_starts.extend(ends.iter().map(|fault| (*fault, now)));
-                }
                 let kept = run.kept_faults().clone();
                 let _ = self.commands.send(QueuedClusterChange { effect, kept });
             }
@@ -724,12 +735,14 @@ impl LiveDriver {
     }
 }
 
-/// Postpones the deadline of `run` by the latest stalls, once it waits for the store to recover.
+/// Postpones the deadline of `run` by the latest stalls, while it waits for the store to recover.
 fn postpone_for_stalls(run: &mut Run, allowance: &mut Option<StallAllowance>, stalls: &Stalls) {
     if run.awaits_recovery() {
         let now = Instant::now();
         let allowance = allowance.get_or_insert_with(|| StallAllowance::new(stalls, now));
         run.postpone_recovery_deadline(allowance.take(now));
+    } else {
+        *allowance = None;
     }
 }
 

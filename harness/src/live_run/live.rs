@@ -14,17 +14,18 @@ use tokio::task::JoinSet;
 use super::commands::{CommandPool, CommandWorkload, CommandsOutcome};
 use super::delay_probe::DelayProbe;
 use super::driver::{FindingLog, LiveDriver};
-use super::final_writes::write_keys;
 use super::memory::MemoryMonitor;
 use super::stalls::Stalls;
 use super::timeouts::{CallTimeouts, with_timeout};
 use crate::facts::UnsettledKind;
-use crate::judge::{HealingStarts, remarks};
+use crate::judge::remarks;
 use crate::logs::fatal::find_panic;
 use crate::operation::Outcome;
 use crate::plan::models::is_maelstrom;
 use crate::plan::{Capabilities, Plan};
-use crate::run::{LateWriteOutcome, NodeNames, ProbeLog, Recovery, Run, fault_log};
+use crate::run::{
+    LateWriteOutcome, LivenessOutcome, NodeNames, ProbeLog, Recovery, Run, fault_log,
+};
 use crate::run_files::logs;
 use crate::run_files::node_data::NodeDataDirs;
 use crate::run_files::recorder::{HistoryLost, Recorder};
@@ -131,6 +132,8 @@ pub(crate) struct RunControl {
     pub(crate) recovery_timeout: Option<Duration>,
     /// Whether default random faults last until the store has failed over.
     pub(crate) awaits_failovers: bool,
+    /// Whether a healthy majority must serve.
+    pub(crate) requires_majority: bool,
     /// Whether nobody has stated the store's clocks. By default, the system knows that.
     pub(crate) has_unstated_clocks: Option<bool>,
     /// The longest wait for a late write, if it is to end before the recovery deadline.
@@ -158,6 +161,7 @@ impl Default for RunControl {
             until_violation: false,
             recovery_timeout: None,
             awaits_failovers: true,
+            requires_majority: true,
             has_unstated_clocks: None,
             late_write_limit: None,
             has_probe: false,
@@ -192,7 +196,8 @@ pub(crate) struct RecordedRun {
     pub(crate) notes: Vec<String>,
     /// The limits of a VALID verdict that need no warning.
     pub(crate) caveats: Vec<String>,
-    pub(crate) healing_starts: HealingStarts,
+    /// What the final step has shown.
+    pub(crate) figure: Option<String>,
     pub(crate) late_writes: Option<LateWriteOutcome>,
     pub(crate) probe: Option<ProbeLog>,
 }
@@ -253,6 +258,14 @@ pub(crate) async fn run_and_record(
         Some(timeout) => run.set_recovery_timeout(timeout),
         None => run.set_progress_timeout(cluster.patience()),
     }
+    // Commands have no clients, and further requests would distort Maelstrom's message counts.
+    if plan.workload.commands().is_none() && !is_maelstrom(&plan.store) {
+        run.enable_final_step(plan, system, control.recovery_timeout, cluster.patience());
+        let properties = system.properties();
+        if control.requires_majority && !properties.is_builtin {
+            run.require_healthy_majority(plan.nodes <= properties.survives_minority_of);
+        }
+    }
     let recovery_timeout = control.recovery_timeout.unwrap_or_else(|| cluster.patience());
     let cluster = Arc::new(RwLock::new(cluster));
     let stalls = &delay_probe.as_ref().map_or_else(Stalls::none, |probe| probe.stalls.clone());
@@ -309,23 +322,12 @@ pub(crate) async fn run_and_record(
         let message = "the run was stopped while a command before or after the faults was running";
         journal.record_finding(Finding::new(FindingKind::Interrupted, message));
     }
-    let mut unwritable = None;
-    // Further requests would distort Maelstrom's message counts.
-    if has_recovered && driver.has_survived_faults() && !is_maelstrom(&plan.store) {
-        let report = |what: &str| watcher.say(recorder.elapsed(), what);
-        let limit = (control.recovery_timeout, stalls);
-        recorder.flush();
-        tokio::select! {
-            biased;
-            () = wait_until_set(&mut control.stop) => {}
-            warning = write_keys((&cluster, plan, directory), &driver.updates, limit, report) => unwritable = warning,
-        }
-    }
-    let healing_starts = std::mem::take(&mut driver.healing_starts);
+    let LivenessOutcome { warning: unwritable, figure, caveat } = run.take_liveness_outcome();
     let late_writes = driver.late_writes;
     let is_stopped_by_violation = driver.shut_down().await;
-    let CommandsOutcome { missing_evidence, warnings, caveats } =
+    let CommandsOutcome { missing_evidence, warnings, mut caveats } =
         commands.finish(&journal, directory);
+    caveats.extend(caveat);
     let stalled = stalls.total(Instant::now());
     if let Some(delay) = delay_probe.and_then(DelayProbe::finish) {
         // These quantiles do not affect the verdict, so a full disk may lose them.
@@ -379,7 +381,7 @@ pub(crate) async fn run_and_record(
         data,
         notes,
         caveats,
-        healing_starts,
+        figure,
         late_writes,
         probe: run.take_probe_log(),
     }))
@@ -387,7 +389,7 @@ pub(crate) async fn run_and_record(
 
 /// Quotes a panic in the `finding` of a failed recovery, because a node can outlive its threads. The
 /// log of a node that the finding names is preferred.
-fn with_panic(mut finding: Finding, directory: &RunDir) -> Finding {
+pub(super) fn with_panic(mut finding: Finding, directory: &RunDir) -> Finding {
     let mut nodes = logs::nodes(directory);
     nodes.sort_by_key(|node| !finding.message.split([' ', ':']).any(|word| word == node));
     let quote = |node: &String| {

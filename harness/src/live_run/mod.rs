@@ -20,7 +20,6 @@ mod commands;
 mod delay_probe;
 mod directive_tasks;
 mod driver;
-mod final_writes;
 pub(crate) mod late_writes;
 pub mod live;
 mod memory;

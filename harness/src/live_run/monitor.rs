@@ -5,9 +5,11 @@ use std::error::Error;
 use std::path::Path;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::thread::{self, JoinHandle};
+use std::time::Duration;
 
+use rashomon_checker::linearizability::Options;
 use rashomon_checker::verdict::stream::{INTERVAL, StreamResult};
-use rashomon_checker::verdict::{Finding, Findings};
+use rashomon_checker::verdict::{Finding, Findings, VerdictKind};
 
 use crate::judge::{Digest, End, EvaluationError, Judged, Scope, complete, judge_file, live_spec};
 use crate::plan::Plan;
@@ -19,6 +21,8 @@ use crate::run_files::run_dir::RunDir;
 pub(super) const MAX_RECHECK_OPERATIONS: usize = 1_000_000;
 /// Number of operations shown in the report of a run whose history is too long to load.
 const REPORT_OPERATIONS: usize = 50_000;
+/// Time limit of [`has_evident_violation`].
+const QUICK_CHECK_TIME: Duration = Duration::from_secs(1);
 
 /// The verdict and statistics of a run whose history is too long to load.
 pub(super) type LongRunSummary = (StreamResult, Digest);
@@ -170,4 +174,19 @@ impl<'a> Monitor<'a> {
         judged.results.stopped_by = stopped_by.map(str::to_owned);
         Ok(judged)
     }
+}
+
+/// Returns whether a quick check finds a violation in the history so far. A long history has only its
+/// check during the run.
+pub(super) async fn has_evident_violation(plan: &Plan, directory: &RunDir) -> bool {
+    let plan = plan.clone();
+    let directory = directory.clone();
+    let check = move || {
+        let scope = Scope { all: false, limits: Options::within(QUICK_CHECK_TIME) };
+        let end = (Recovery { took_ms: Some(0), missing: None }, Findings::default());
+        !plan.is_long()
+            && judge_file(&plan, &directory, end, &scope)
+                .is_ok_and(|judged| judged.results.verdict == VerdictKind::Violation)
+    };
+    tokio::task::spawn_blocking(check).await.unwrap_or(false)
 }

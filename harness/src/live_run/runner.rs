@@ -153,11 +153,12 @@ impl<'a> Runner<'a> {
         self
     }
 
-    /// Times the random faults, and treats the store's clocks, as the run of the plan `stored` did.
+    /// Times the random faults, requires service, and treats the store's clocks as the run of the plan `stored` did.
     #[doc(hidden)]
     #[must_use]
     pub fn timed_like(mut self, stored: &PlanFile) -> Self {
         self.control.awaits_failovers = stored.awaits_failovers;
+        self.control.requires_majority = stored.requires_majority;
         self.control.has_unstated_clocks = Some(stored.unstated_clocks);
         self
     }
@@ -176,6 +177,14 @@ impl<'a> Runner<'a> {
     #[must_use]
     pub fn with_probe(mut self, has_probe: bool) -> Self {
         self.control.has_probe = has_probe;
+        self
+    }
+
+    /// Keeps the run from requiring that a healthy majority serves, and from taking nodes away for that.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without_majority_rule(mut self) -> Self {
+        self.control.requires_majority = false;
         self
     }
 
@@ -198,6 +207,7 @@ impl<'a> Runner<'a> {
         let plan = &plan.resolved(system).map_err(|error| RunError::System(error.into()))?;
         let mut file = PlanFile::new(plan.clone(), control.recovery_timeout).with_nodes_of(system);
         file.awaits_failovers = control.awaits_failovers && plan.faults.has_default_timing();
+        file.requires_majority = control.requires_majority && !system.properties().is_builtin;
         let is_unstated =
             control.has_unstated_clocks.unwrap_or(system.properties().has_unstated_clocks);
         file.unstated_clocks = is_unstated
@@ -233,7 +243,7 @@ impl<'a> Runner<'a> {
             data,
             notes,
             caveats,
-            healing_starts,
+            figure,
             late_writes,
             probe,
         } = ending?.ok_or(RunnerError::Stopped)?;
@@ -283,9 +293,8 @@ impl<'a> Runner<'a> {
             let as_figure =
                 |caveat: &String| Note { kind: NoteKind::Caveat, text: caveat }.to_string();
             results.figures.extend(caveats.iter().map(as_figure));
-            let tested = (&results.coverage, &judged.history);
-            let missed =
-                missed_failover((system, plan), tested, &healing_starts, file.awaits_failovers);
+            results.figures.extend(figure);
+            let missed = missed_failover(system, results, &judged.history, file.awaits_failovers);
             results
                 .figures
                 .extend(missed.map(|(kind, text)| Note { kind, text: &text }.to_string()));

@@ -36,6 +36,9 @@ pub struct PlanFile {
     /// follow from the seed alone.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) awaits_failovers: bool,
+    /// Whether a healthy majority must serve, during the faults and after the final reads.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) requires_majority: bool,
     /// Whether nobody stated the store's clocks, so that a violation which needs perfect ones is
     /// undecided. Otherwise the clocks are those of `guarantees`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -76,6 +79,7 @@ impl PlanFile {
         PlanFile {
             recovery_timeout_ms,
             awaits_failovers: false,
+            requires_majority: false,
             unstated_clocks: false,
             without_namespaces: false,
             fault_targets: Vec::new(),

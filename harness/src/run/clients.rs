@@ -23,7 +23,7 @@ use crate::workload::{Generator, WorkloadName};
 #[derive(Debug)]
 pub(super) struct Clients {
     source: OperationSource,
-    workload: WorkloadName,
+    pub(super) workload: WorkloadName,
     /// Number of nodes. Client `i` connects to node `i % nodes` by default.
     nodes: usize,
     /// Each client's pending operation, if any.
@@ -245,6 +245,15 @@ impl Clients {
         out.push(Effect::Invoke { client, operation });
     }
 
+    pub(super) fn pending(&self, client: usize) -> Option<&Operation> {
+        self.current[client].as_ref()
+    }
+
+    /// Returns the number of keys used so far.
+    pub(super) fn key_count(&self) -> usize {
+        self.keys.len()
+    }
+
     /// Describes the pending operation of `client`.
     pub(super) fn completion(&self, client: usize) -> Completion {
         Completion {
@@ -253,7 +262,7 @@ impl Clients {
         }
     }
 
-    /// Adds a client for the final reads or the probe at `node`, and returns its index.
+    /// Adds a client for the final reads or for unrecorded operations at `node`, and returns its index.
     pub(super) fn add_final_read_client(&mut self, node: Node, out: &mut EffectQueue) -> usize {
         self.current.push(None);
         out.push(Effect::Reader(node));
@@ -308,7 +317,7 @@ impl PacedGenerator {
     }
 }
 
-/// The lowest process ID of the probe's clients. It is above the first ID of each final reader.
+/// The lowest process ID of the unrecorded clients. It is above the first ID of each final reader.
 const FIRST_PROBE_PROCESS: u64 = FINAL_READERS + 10_000;
 
 /// Number of sessions that a client can return to under their earlier process IDs.
@@ -361,7 +370,7 @@ impl Worker {
         process % u64::from(u16::MAX)
     }
 
-    /// Creates the process ID tracker for the probe's client with this `index`. Stores treat it like a
+    /// Creates the process ID tracker for the unrecorded client with this `index`. Stores treat it like a
     /// final reader, which stays at its node.
     pub(super) fn probe(index: usize, workload: WorkloadName) -> Self {
         Worker::new(FIRST_PROBE_PROCESS + index as u64, u64::from(u16::MAX), workload)

@@ -462,7 +462,7 @@ pub(super) fn events_of_process<'a>(
         .filter(move |event| matches!(&event.process, Process::Named(own) if &**own == name))
 }
 
-fn non_client_entry(process: &str, f: &str, value: Value) -> Entry {
+pub(super) fn non_client_entry(process: &str, f: &str, value: Value) -> Entry {
     Entry {
         process: Process::Named(Arc::from(process)),
         kind: EventType::Info,
@@ -474,7 +474,7 @@ fn non_client_entry(process: &str, f: &str, value: Value) -> Entry {
     }
 }
 
-fn map_value<const N: usize>(pairs: [(&str, Value); N]) -> Value {
+pub(super) fn map_value<const N: usize>(pairs: [(&str, Value); N]) -> Value {
     Value::map(pairs.into_iter().map(|(key, value)| (Value::text(key), value)))
 }
 

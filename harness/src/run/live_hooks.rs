@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use rashomon_checker::consistency::Guarantee;
+use rashomon_nemesis::Node;
 
 use super::clients::Completion;
 use super::recovery::{PhaseEvent, RunPhase};
@@ -89,7 +90,10 @@ impl Run {
         let ended = self.clients.on_command_completed();
         self.faults.on_operations_completed(ended, &mut self.out);
         let members = self.living_members();
-        let writer = members.iter().copied().find(|node| !self.faults.awaits_failover_from(*node));
+        let failover = self.faults.failovers.current.as_ref();
+        let is_present =
+            |node: &Node| failover.is_none_or(|failover| !failover.lost.contains(node));
+        let writer = members.iter().copied().find(is_present);
         for node in members.into_iter().filter(|_| has_passed) {
             let completion = Completion { invoked_at: started, is_write: Some(node) == writer };
             self.faults.on_operation_succeeded(&completion, node, &mut self.out);

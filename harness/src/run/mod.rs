@@ -15,6 +15,8 @@
 //! | `crash_points` | crash points in the history ([`hits`]) |
 //! | [`orders`] | membership changes and leadership transfers |
 //! | `recovery` | healing, the final reads, and the convergence check |
+//! | `failover` | the record of a period in which a minority is lost |
+//! | `liveness` | the rule that a healthy majority serves, and the final writes |
 //! | `probe` | measures how long writes take to appear at every node |
 //! | `live_hooks` | the methods that only the live driver calls |
 //! | [`fault_log`] | fault and leader events in the history |
@@ -28,6 +30,7 @@ mod active_faults;
 mod clients;
 pub(crate) mod crash_points;
 pub(crate) mod entry;
+pub(crate) mod failover;
 #[doc(hidden)]
 pub mod fault_log;
 mod faults;
@@ -35,6 +38,7 @@ mod final_reads;
 #[doc(hidden)]
 pub mod jepsen;
 mod live_hooks;
+mod liveness;
 mod node_names;
 #[doc(hidden)]
 pub mod orders;
@@ -59,8 +63,10 @@ pub use clients::Worker;
 pub use crash_points::{RecordedHit, hits, hits_in};
 use entry::Entry;
 use faults::FaultScheduler;
-pub(crate) use faults::{DirectiveReport, DirectiveRequest, longest_failover, lost_minority};
+pub(crate) use faults::{DirectiveReport, DirectiveRequest, longest_failover};
 pub(crate) use live_hooks::RunStatus;
+use liveness::Liveness;
+pub(crate) use liveness::LivenessOutcome;
 #[doc(hidden)]
 pub use node_names::NodeNames;
 use orders::{Member, Reply, Task};
@@ -326,6 +332,7 @@ pub struct Run {
     ending: Ending,
     late_writes: LateWrites,
     probe: Option<Probe>,
+    liveness: Option<Box<Liveness>>,
     names: NodeNames,
     /// Nodes that clients do not contact, and that get no final reads.
     internal: BTreeSet<Node>,
@@ -360,6 +367,8 @@ struct EffectQueue {
     failure: Option<String>,
     /// Whether the history records that a fault took effect.
     has_effective_fault: bool,
+    /// Whether the final step has begun, which is not recorded.
+    is_history_closed: bool,
 }
 
 impl EffectQueue {
@@ -368,6 +377,9 @@ impl EffectQueue {
     }
 
     fn record(&mut self, entry: Entry) {
+        if self.is_history_closed {
+            return;
+        }
         self.has_effective_fault |= fault_log::shows_effect(&entry);
         self.push(Effect::Record(entry));
     }
@@ -409,6 +421,7 @@ impl Run {
             ending: Ending::ReadUntilAgreed(Duration::ZERO),
             late_writes: LateWrites::default(),
             probe: None,
+            liveness: None,
             names: NodeNames::default(),
             internal: BTreeSet::new(),
             pause: nanoseconds(Duration::from_secs_f64(plan.time_limit_s)),
@@ -446,7 +459,8 @@ impl Run {
     /// Returns the deadline of the current phase or delay. At that time the driver must send
     /// [`Input::PauseOver`], before any timer that is due at the same time.
     pub fn pause(&self) -> u64 {
-        self.probe.as_ref().map_or(self.pause, |probe| probe.wake().min(self.pause))
+        let pause = self.probe.as_ref().map_or(self.pause, |probe| probe.wake().min(self.pause));
+        self.liveness.as_ref().map_or(pause, |liveness| liveness.wake.min(pause))
     }
 
     /// Processes one input at time `now`.
@@ -455,11 +469,12 @@ impl Run {
         match input {
             Input::Begin => self.on_begin(),
             Input::Alarm(alarm) => self.on_timer(alarm),
-            // Only the probe's deadline has been reached.
-            Input::PauseOver if self.probe.is_some() && now < self.pause => {}
+            // Only the probe or a writer is due.
+            Input::PauseOver if now < self.pause && self.pause() < self.pause => {}
             Input::PauseOver => self.advance_phase(PhaseEvent::PauseOver),
             Input::Stop => {
                 self.probe.iter_mut().for_each(Probe::stop);
+                self.stop_liveness();
                 if self.is_working() {
                     self.advance_phase(PhaseEvent::PauseOver);
                 }
@@ -467,7 +482,11 @@ impl Run {
             Input::Ended { client, answer } if self.is_probe_client(client) => {
                 self.on_probe_answer(client, &answer);
             }
+            Input::Ended { client, answer } if self.is_writer(client) => {
+                self.on_writer_answer(client, &answer);
+            }
             Input::Ended { client, answer } => {
+                self.note_outcome(client, &answer.outcome);
                 let completion = self.clients.completion(client);
                 let ended = self.clients.on_operation_completed(client, &answer, &mut self.out);
                 self.faults.on_operations_completed(ended, &mut self.out);
@@ -533,6 +552,7 @@ impl Run {
             self.on_timer(Alarm::Operation);
         }
         self.advance_probe();
+        self.advance_liveness();
     }
 
     /// Sets how long the healed system may go without progress before its recovery counts as
@@ -607,6 +627,11 @@ impl Run {
     /// Returns whether the workload and the fault injection are still running.
     pub(crate) fn is_working(&self) -> bool {
         matches!(self.phase, RunPhase::Working)
+    }
+
+    /// Returns whether the operations of `client` stay out of the history.
+    pub(crate) fn is_unrecorded(&self, client: usize) -> bool {
+        self.is_probe_client(client) || self.is_writer(client)
     }
 
     /// Returns the number of clients.

@@ -43,6 +43,9 @@ pub(crate) use variation::log_uniform;
 #[doc(hidden)]
 pub use virtual_time::{Pace, VirtualRun, VirtualTime};
 
+/// The election time of a system that states none.
+pub(crate) const DEFAULT_ELECTION_TIME: Duration = Duration::from_secs(3);
+
 /// A boxed future that can be sent between threads.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
@@ -269,7 +272,7 @@ pub trait System: Send + Sync {
 
     /// Returns how long a leader must be unavailable before it is certain to be replaced.
     fn election_time(&self) -> Duration {
-        Duration::from_secs(3)
+        DEFAULT_ELECTION_TIME
     }
 
     /// Returns whether the user has stated the [election time](Self::election_time). Otherwise a
@@ -344,8 +347,20 @@ pub struct Properties {
     /// Whether the user has not said how the store orders writes. The perfect clocks of its
     /// guarantees are then only a default.
     pub has_unstated_clocks: bool,
+    /// The size of the largest cluster that claims to serve after the loss of any minority, or 0.
+    pub survives_minority_of: u16,
+    /// Whether the store is one of Rashomon's own, whose recovery is tested by rotating the leader.
+    pub is_builtin: bool,
     /// Executes the system's runs, if it has virtual time.
     pub virtual_time: Option<Arc<dyn VirtualTime>>,
+}
+
+impl Properties {
+    /// Returns these properties, with the claim to survive the loss of any minority if it `is_made`.
+    #[must_use]
+    pub fn surviving_minority(self, is_made: bool) -> Self {
+        Properties { survives_minority_of: if is_made { u16::MAX } else { 0 }, ..self }
+    }
 }
 
 /// An error that explains why a system cannot be tested as requested.

@@ -52,6 +52,8 @@ pub enum Event {
     /// The last `add`, `remove`, `retire` or `transfer` of the sequence has succeeded or been given
     /// up.
     Membership,
+    /// No majority has to serve: it has accepted a write, has missed its deadline, or was never obliged to.
+    Majority,
 }
 
 impl Wait {
@@ -100,12 +102,14 @@ impl Wait {
             Event::Admin
         } else if cursor.consume_if("membership") {
             Event::Membership
+        } else if cursor.consume_if("majority") {
+            Event::Majority
         } else if cursor.consume_if("answer") {
             expect(cursor, &["from"], "`from` and nodes, as in `from n1`")?;
             Event::Answer(NodeSet::parse(cursor)?)
         } else {
             let count = cursor.parse_number(
-                "`election`, `5 writes`, `answer from n1`, `crash-point`, `admin` or `membership` \
+                "`election`, `5 writes`, `answer from n1`, `majority`, `crash-point`, `admin` or `membership` \
                  (to wait for a time, write `wait 2s`)",
             )?;
             expect(cursor, &["writes", "write"], "`writes`")?;
@@ -152,6 +156,7 @@ impl fmt::Display for Event {
             Event::CrashPoint => f.write_str("crash-point"),
             Event::Admin => f.write_str("admin"),
             Event::Membership => f.write_str("membership"),
+            Event::Majority => f.write_str("majority"),
         }
     }
 }

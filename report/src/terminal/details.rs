@@ -74,7 +74,7 @@ fn operations_row(results: &Results) -> Row {
 fn recovery_row(results: &Results) -> Row {
     let recovery = match (results.recovery.took_ms, &results.recovery.missing) {
         (Some(ms), _) => format!(
-            "all nodes were serving and in agreement {:.1} s after the workload ended",
+            "the cluster was serving again {:.1} s after the workload ended",
             ms as f64 / 1e3
         ),
         (None, Some(missing)) => {

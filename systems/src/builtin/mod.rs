@@ -28,7 +28,7 @@ use rashomon_harness::plan::Plan;
 use rashomon_harness::run::PROGRESS_TIMEOUT;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{
-    BoxFuture, Cluster, Profile, System, SystemError, Unsuitable, Variation,
+    BoxFuture, Cluster, Profile, Properties, System, SystemError, Unsuitable, Variation,
 };
 use rashomon_nemesis::{FaultKind, FaultKinds, parse_duration};
 use rashomon_stores::catalogue::Store;
@@ -150,6 +150,12 @@ impl System for Builtin {
 
     fn is_selectable(&self) -> bool {
         true
+    }
+
+    fn properties(&self) -> Properties {
+        let mut properties = Properties::default();
+        properties.is_builtin = true;
+        properties
     }
 
     fn nodes(&self) -> (RangeInclusive<u16>, u16) {

@@ -236,7 +236,7 @@ impl System for StoreFileDefinition {
     }
 
     fn properties(&self) -> Properties {
-        let mut properties = Properties::default();
+        let mut properties = Properties::default().surviving_minority(self.file.survives_minority);
         properties.has_unstated_clocks = !self.file.states_clocks;
         properties
     }

@@ -12,6 +12,7 @@ mod embedded;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod embedded_suites;
 mod eventual;
+mod liveness;
 #[cfg(target_os = "linux")]
 mod missing_programs;
 #[cfg(target_os = "linux")]

@@ -29,6 +29,7 @@ struct Store {
 
 impl Embedded for Store {
     const NAME: &str = "openraft";
+    const SURVIVES_MINORITY: bool = true;
 
     async fn start(setup: Setup) -> Result<Self, StartError> {
         let log = Log(setup.disk("log"));
@@ -60,6 +61,10 @@ impl Embedded for Store {
 
     fn leads(&self) -> Option<u64> {
         self.raft.as_leader().ok().map(|leader| leader.leader_id().term)
+    }
+
+    fn applied(&self) -> Option<u64> {
+        self.state.applied()
     }
 }
 

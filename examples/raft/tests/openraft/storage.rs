@@ -116,6 +116,10 @@ impl StateMachine {
         StateMachine { current: Arc::new(Mutex::new(current)), snapshot }
     }
 
+    pub fn applied(&self) -> Option<u64> {
+        self.current.lock().unwrap().meta.last_log_id.map(|id| id.index)
+    }
+
     pub fn read(&self, operation: &Operation) -> Attempt {
         self.current.lock().unwrap().map.apply(operation)
     }

@@ -45,6 +45,7 @@ impl Store {
 
 impl Embedded for Store {
     const NAME: &str = "raft-rs";
+    const SURVIVES_MINORITY: bool = true;
 
     async fn start(setup: Setup) -> Result<Self, StartError> {
         let disk = Disk::open(setup.disk("raft"), setup.nodes().map(|node| node.0.into()));
@@ -80,5 +81,9 @@ impl Embedded for Store {
     fn leads(&self) -> Option<u64> {
         let raft = &self.state.lock().unwrap().0.raft;
         (raft.state == StateRole::Leader).then_some(raft.term)
+    }
+
+    fn applied(&self) -> Option<u64> {
+        Some(self.state.lock().unwrap().1.applied)
     }
 }

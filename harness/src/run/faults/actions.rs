@@ -22,6 +22,8 @@ impl FaultScheduler {
     ) {
         self.fault_count += 1;
         let action = resolved.action.clone();
+        self.failovers.end(out);
+        self.failovers.on_injected(&action);
         self.active.record_injection(step, self.fault_count, &action);
         if let Action::Shutdown(_, nodes) = &action {
             self.on_shutdown_started(nodes);
@@ -51,6 +53,9 @@ impl FaultScheduler {
         asked: Option<HealStep>,
         out: &mut EffectQueue,
     ) {
+        if !action.is_empty() {
+            self.failovers.end(out);
+        }
         if let Action::Restart(nodes) = &action {
             self.cluster.down.retain(|node| !nodes.contains(node));
         }
@@ -65,10 +70,16 @@ impl FaultScheduler {
         match self.current.take() {
             Some(RunningFaultCommand::Injecting(id, resolved)) => {
                 self.on_injected(id, &resolved, &applied, out);
+                self.first_injected.get_or_insert(out.now);
+                self.begin_failover(out.now);
                 self.await_failover(&resolved, out.now);
             }
             Some(RunningFaultCommand::Undoing(asked)) => {
                 self.on_healed(applied, asked.as_ref(), out);
+                // Without a step, all faults are being healed.
+                if asked.is_some() {
+                    self.begin_failover(out.now);
+                }
             }
             Some(RunningFaultCommand::Restoring) => self.add_missing_members(out),
             Some(
@@ -148,7 +159,10 @@ impl FaultScheduler {
         for ended in applied.ended {
             // The fault may already have ended because its nodes left the cluster.
             if let Some(index) = self.open.iter().position(|fault| fault.id == ended.fault) {
-                self.open.remove(index);
+                let fault = self.open.remove(index);
+                if ended.took_effect {
+                    self.failovers.on_effective_fault(&fault.action);
+                }
                 out.record(fault_log::healed(ended.fault, ended.took_effect, &ended.observed));
             }
         }

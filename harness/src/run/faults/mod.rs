@@ -6,8 +6,9 @@
 mod actions;
 mod custom;
 mod directives;
-mod failover;
+mod failovers;
 mod membership;
+mod pacing;
 mod quiet;
 mod roles;
 mod sequence;
@@ -32,8 +33,10 @@ use crate::plan::Plan;
 use crate::system::{Applied, Leader, Profile};
 use directives::Directives;
 pub(crate) use directives::{DirectiveReport, DirectiveRequest};
-use failover::Pacing;
-pub(crate) use failover::{longest_failover, lost_minority};
+use failovers::Failovers;
+pub(super) use failovers::Obligation;
+use pacing::Pacing;
+pub(crate) use pacing::longest_failover;
 use quiet::QuietPeriod;
 use roles::RoleTracker;
 use sequence::{Sequence, depends_on_leader};
@@ -94,6 +97,9 @@ pub(super) struct FaultScheduler {
     sequence: Sequence,
     /// Set if the faults wait for failovers, so that the steps' times are not fixed.
     pacing: Option<Pacing>,
+    pub(super) failovers: Failovers,
+    /// The time at which the first fault was in place.
+    pub(super) first_injected: Option<u64>,
     stopped: StoppedNodes,
     quiet: QuietPeriod,
     tracker: RoleTracker,
@@ -216,6 +222,8 @@ impl FaultScheduler {
             spacing_state: CrashPointTurnState::Open,
             sequence: Sequence::of(&plan.faults),
             pacing: None,
+            failovers: Failovers::default(),
+            first_injected: None,
             stopped: StoppedNodes::default(),
             quiet: QuietPeriod::default(),
             tracker: RoleTracker::default(),
@@ -287,8 +295,9 @@ impl FaultScheduler {
     ) {
         self.tracker.new_writes += u64::from(completion.is_write);
         self.sequence.on_operation_succeeded(completion, node);
-        if let Some(pacing) = &mut self.pacing {
-            pacing.on_operation_succeeded(completion, node, out.now);
+        self.note_service(completion, node, out.now);
+        if let Some(pacing) = self.pacing.as_mut().filter(|_| completion.is_write) {
+            pacing.on_write_acknowledged(node);
         }
         self.rest_after_crash_point(out);
     }
@@ -404,9 +413,7 @@ impl FaultScheduler {
         if self.last_leader.is_none_or(is_change) {
             self.last_leader = Some(leader);
             self.sequence.on_election(out);
-            if let Some(pacing) = &mut self.pacing {
-                pacing.on_election(leader.node);
-            }
+            self.failovers.on_election(leader.node, out.now);
             for (number, delay) in self.awaiting_leader.drain(..) {
                 out.set_timer(out.now.saturating_add(delay), Alarm::Triggered(number));
             }
@@ -437,6 +444,7 @@ impl FaultScheduler {
     /// and clears node faults.
     pub(super) fn heal_all(&mut self, out: &mut EffectQueue) {
         self.is_over = true;
+        self.failovers.end(out);
         // The nodes of an interrupted stop are already killed, so the history must show that fault.
         let has_killed = self.stopped.has_unrecorded_kill();
         self.commands.retain(|command| has_killed && matches!(command, FaultCommand::Fire(_)));

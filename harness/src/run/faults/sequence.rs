@@ -54,6 +54,7 @@ enum Until {
     CrashPoint,
     Admin,
     Membership,
+    Majority,
 }
 
 impl Sequence {
@@ -130,6 +131,9 @@ impl FaultScheduler {
     /// Begins the next steps of the sequence, until one has to wait.
     #[inline]
     pub(in crate::run) fn advance_sequence(&mut self, profile: &Profile, out: &mut EffectQueue) {
+        if self.failovers.obligation.is_none() {
+            self.sequence.waiting.take_if(|waiting| waiting.until == Until::Majority);
+        }
         while self.sequence.has_started
             && self.sequence.waiting.is_none()
             && self.is_idle()
@@ -176,6 +180,8 @@ impl FaultScheduler {
             Some(Event::Admin) => Until::Admin,
             Some(Event::Membership) if membership_change.is_none() => return,
             Some(Event::Membership) => Until::Membership,
+            Some(Event::Majority) if self.failovers.obligation.is_none() => return,
+            Some(Event::Majority) => Until::Majority,
             Some(Event::Election) => Until::Election,
             Some(Event::CrashPoint) => Until::CrashPoint,
             Some(Event::Writes(count)) => Until::Writes(*count),

@@ -21,7 +21,7 @@ use super::{Effect, EffectQueue, Recovery, Run, Worker, nanoseconds};
 use crate::operation::{Answer, Operation, Outcome};
 use crate::plan::Plan;
 use crate::plan::models::is_maelstrom;
-use crate::workload::{ONE_OBJECT, WorkloadName};
+use crate::workload::ONE_OBJECT;
 pub use log::ProbeLog;
 pub(crate) use log::{Delays, Ending, RESOLUTION_NS, Sample};
 use log::{FaultPeriod, ProbedWrite, Sighting};
@@ -46,7 +46,6 @@ const PROLONGATION_DIVISOR: u64 = 4;
 /// The state of the probe. Times are in nanoseconds since the start of the run.
 #[derive(Debug)]
 pub(super) struct Probe {
-    workload: WorkloadName,
     /// The function with which the workload stores a value.
     function: &'static str,
     nodes: Vec<ProbedNode>,
@@ -146,22 +145,27 @@ impl ProbedNode {
     }
 }
 
+/// Returns the function that stores a value under a key which the workload of `plan` never reads, if it has
+/// registers or sets.
+pub(super) fn write_function(plan: &Plan) -> Option<&'static str> {
+    let workload = plan.workload;
+    match workload.model {
+        _ if workload.custom().is_some() || !workload.functions.contains(&"read") => None,
+        // Further requests would distort Maelstrom's counts of messages.
+        _ if workload.functions.contains(&ONE_OBJECT) || is_maelstrom(&plan.store) => None,
+        "cas-register" | "register" => Some("write"),
+        "grow-only-set" => Some("add"),
+        _ => None,
+    }
+}
+
 impl Probe {
     /// Returns a probe that starts with the workload of `plan`, if that has registers or sets.
     fn new(plan: &Plan) -> Option<Self> {
-        let workload = plan.workload;
-        let function = match workload.model {
-            _ if workload.custom().is_some() || !workload.functions.contains(&"read") => None,
-            // The probe needs keys of its own, and would distort Maelstrom's counts of messages.
-            _ if workload.functions.contains(&ONE_OBJECT) || is_maelstrom(&plan.store) => None,
-            "cas-register" | "register" => Some("write"),
-            "grow-only-set" => Some("add"),
-            _ => None,
-        }?;
+        let function = write_function(plan)?;
         let first = plan.operations.as_ref().and_then(|script| script.operations().first());
         let start = nanoseconds(first.map_or(Duration::ZERO, |planned| planned.at));
         Some(Probe {
-            workload,
             function,
             nodes: Vec::new(),
             clients: 0..0,
@@ -282,9 +286,9 @@ impl Probe {
         }
     }
 
-    /// Starts the operations that are due, and ends the run once the probe has nothing to wait for.
-    fn advance(&mut self, is_working: bool, out: &mut EffectQueue) {
-        if let Some(End { recovery, deadline }) = &self.end {
+    /// Starts the operations that are due. Returns the run's recovery once the probe has nothing to wait for.
+    fn advance(&mut self, is_working: bool, out: &mut EffectQueue) -> Option<Recovery> {
+        if let Some(End { deadline, .. }) = &self.end {
             let is_idle =
                 |node: &ProbedNode| node.backlog.is_empty() && node.writer.request.is_none();
             let may_end = match self.log.extended_ns {
@@ -293,10 +297,8 @@ impl Probe {
             };
             let is_late = self.is_stopped || out.now >= *deadline;
             if is_late || may_end && self.log.delays().covers_calm_lag(WRITE_INTERVAL) {
-                out.push(Effect::Done(recovery.clone()));
                 self.wake = u64::MAX;
-                self.end = None;
-                return;
+                return self.end.take().map(|end| end.recovery);
             }
             // Faults leave few writes undisturbed in a store that lags by seconds.
             if may_end {
@@ -312,6 +314,7 @@ impl Probe {
         let last_heal = self.last_heal().unwrap_or(0);
         let next_reads = self.nodes.iter_mut().filter_map(|node| node.read(last_heal, out));
         self.wake = next_reads.fold(self.wake, u64::min);
+        None
     }
 }
 
@@ -328,14 +331,13 @@ impl Run {
         self.probe.take().map(|probe| probe.log)
     }
 
-    pub(crate) fn is_probe_client(&self, client: usize) -> bool {
+    pub(super) fn is_probe_client(&self, client: usize) -> bool {
         self.probe.as_ref().is_some_and(|probe| probe.clients.contains(&client))
     }
 
-    /// Returns a worker for `client` if that belongs to the probe, and so is not a final reader.
+    /// Returns a worker for `client` if its operations are not recorded, and so it is not a final reader.
     pub fn probe_worker(&self, client: usize) -> Option<Worker> {
-        let probe = self.probe.as_ref().filter(|_| self.is_probe_client(client))?;
-        Some(Worker::probe(client, probe.workload))
+        self.is_unrecorded(client).then(|| Worker::probe(client, self.clients.workload))
     }
 
     /// Creates the probe's clients.
@@ -385,13 +387,15 @@ impl Run {
         }
         if probe.wake <= self.out.now {
             probe.forget_departed(&self.faults.living_members());
-            probe.advance(is_working, &mut self.out);
+            if let Some(recovery) = probe.advance(is_working, &mut self.out) {
+                self.end_after_final_step(recovery);
+            }
         }
     }
 
     /// Ends the run with `recovery`, once any probe has seen its writes or has waited long enough.
     pub(super) fn end_after_probe(&mut self, recovery: Recovery) {
-        let Some(probe) = &mut self.probe else { return self.out.push(Effect::Done(recovery)) };
+        let Some(probe) = &mut self.probe else { return self.end_after_final_step(recovery) };
         let deadline = self.out.now + self.out.now / PROLONGATION_DIVISOR;
         probe.end = Some(End { recovery, deadline });
         probe.wake = 0;

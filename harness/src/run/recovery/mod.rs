@@ -56,6 +56,7 @@ pub(super) enum RunPhase {
     Quiet,
     /// Membership restoration, final reads and convergence checks.
     Recovering(Box<RecoveryState>),
+    /// The recovery has ended. The probe and the final step may still be running.
     Over,
 }
 
@@ -191,14 +192,16 @@ impl Run {
         Some(RecoveryBlocker { obstacle, since: recovering.since, limit: recovering.limit })
     }
 
-    /// Returns whether all faults are healed, and the store's time to recover is running.
+    /// Returns whether the store's time to recover is running, after all faults or during one.
     pub(crate) fn awaits_recovery(&self) -> bool {
-        matches!(self.phase, RunPhase::Quiet | RunPhase::Recovering(_))
+        matches!(self.phase, RunPhase::Quiet | RunPhase::Recovering(_) | RunPhase::Over)
+            || self.awaits_majority()
     }
 
     /// Gives the store more time to recover, because the machine did not run it for `stall`.
     pub(crate) fn postpone_recovery_deadline(&mut self, stall: Duration) {
         let stall = nanoseconds(stall);
+        self.liveness.iter_mut().for_each(|liveness| liveness.postpone(stall));
         match &mut self.phase {
             RunPhase::Quiet => self.pause = self.pause.saturating_add(stall),
             RunPhase::Recovering(recovering) => {
@@ -230,6 +233,7 @@ impl Run {
     pub(super) fn advance_phase(&mut self, event: PhaseEvent) {
         match (&self.phase, event) {
             (RunPhase::Working, PhaseEvent::PauseOver) => {
+                self.check_for_freeze();
                 self.phase = RunPhase::Undoing;
                 self.pause = u64::MAX;
                 self.faults.heal_all(&mut self.out);

@@ -116,7 +116,6 @@ pub(super) struct RecordedTestRun {
     pub(super) events: Vec<Event>,
     /// The actions applied to the nodes, with their times.
     pub(super) done: Vec<(u64, String)>,
-    pub(super) healing_starts: crate::judge::HealingStarts,
     /// The membership and leadership requests, with their times and target nodes.
     pub(super) orders: Vec<(u64, Node, Task)>,
     pub(super) messages: Vec<String>,
@@ -421,7 +420,6 @@ impl TestDriver<'_> {
     fn apply_action(&mut self, action: &Action, ends: &[u64]) {
         assert!(!std::mem::replace(&mut self.is_acting, true), "two actions overlap");
         self.recorded.done.push((self.now, action.to_string()));
-        self.recorded.healing_starts.extend(ends.iter().map(|fault| (*fault, self.now)));
         self.behaviour.on_action(self.now, action);
         let lost = match action {
             Action::Restart(nodes) => {
@@ -446,7 +444,6 @@ impl RecordedTestRun {
         RecordedTestRun {
             events: Vec::new(),
             done: Vec::new(),
-            healing_starts: Default::default(),
             orders: Vec::new(),
             messages: Vec::new(),
             counts: Vec::new(),

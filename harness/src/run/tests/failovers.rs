@@ -3,7 +3,7 @@
 
 use std::ops::RangeInclusive;
 
-use rashomon_nemesis::FaultKind;
+use rashomon_nemesis::{FaultKind, NodeFault};
 
 use super::*;
 use crate::judge::{Scope, judge_events, missed_failover};
@@ -102,9 +102,19 @@ impl ClusterBehaviour for ElectingCluster {
     fn on_action(&mut self, now: u64, action: &Action) {
         self.lost_since = now;
         self.lost = match action {
-            Action::Shutdown(_, nodes) => nodes.clone(),
-            _ => lost_minority(action, &Node::first(3).collect()).unwrap_or_default(),
+            Action::Shutdown(_, nodes) | Action::Node(NodeFault::Pause, nodes) => nodes.clone(),
+            Action::Link(fault, links) if fault.blocks_all_messages() => {
+                let is_cut_off = |node: &Node| {
+                    Node::first(3).filter(|to| links.contains(*node, *to)).count() == 2
+                };
+                Node::first(3).filter(is_cut_off).collect()
+            }
+            _ => BTreeSet::new(),
         };
+    }
+
+    fn is_live(&mut self) -> bool {
+        true
     }
 
     fn action_latency(&mut self) -> u64 {
@@ -129,10 +139,9 @@ fn run(plan: &Plan, cluster: &mut ElectingCluster) -> (Vec<FaultSpan>, Option<St
     let judged =
         judge_events(plan, &run.events, run.recovery.clone(), &Scope::simulated(false)).unwrap();
     let store = cluster.store.unwrap_or(Store(None));
-    let tested = (&judged.results.coverage, &judged.history);
     (
         run.faults(),
-        missed_failover((&store, plan), tested, &run.healing_starts, cluster.store.is_some())
+        missed_failover(&store, &judged.results, &judged.history, cluster.store.is_some())
             .map(|(_, text)| text),
     )
 }
@@ -253,12 +262,7 @@ fn chosen_times_and_the_times_of_stored_plans_stay() {
         assert!(actual.eq(planned), "{:?}", run.done);
         let judged =
             judge_events(&plan, &run.events, run.recovery, &Scope::simulated(false)).unwrap();
-        let warning = missed_failover(
-            (&Store(None), &plan),
-            (&judged.results.coverage, &judged.history),
-            &run.healing_starts,
-            is_paced,
-        );
+        let warning = missed_failover(&Store(None), &judged.results, &judged.history, is_paced);
         assert!(warning.unwrap().1.contains(remedy));
     }
 }

@@ -40,7 +40,7 @@ use rashomon_harness::retry::Attempt;
 use rashomon_harness::run::inputs::Inputs;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{
-    BoxFuture, Cluster, Profile, System, SystemError, Unsuitable, Variation, transcript,
+    BoxFuture, Cluster, Profile, Properties, System, SystemError, Unsuitable, Variation, transcript,
 };
 use rashomon_harness::workload::{LOCKS, LONG_WATCHES};
 use rashomon_nemesis::shortage::Shortage;
@@ -147,6 +147,10 @@ impl System for Etcd {
 
     fn is_selectable(&self) -> bool {
         true
+    }
+
+    fn properties(&self) -> Properties {
+        Properties::default().surviving_minority(true)
     }
 
     fn nodes(&self) -> (RangeInclusive<u16>, u16) {

@@ -34,7 +34,7 @@ use rashomon_harness::plan::Plan;
 use rashomon_harness::run::inputs::Inputs;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{
-    BoxFuture, Cluster, Profile, System, SystemError, Unsuitable, Variation,
+    BoxFuture, Cluster, Profile, Properties, System, SystemError, Unsuitable, Variation,
 };
 use rashomon_nemesis::{Launch, Node, ProcessClock, Tool};
 use serde_json::Value as Json;
@@ -178,6 +178,13 @@ impl System for Nats {
 
     fn is_selectable(&self) -> bool {
         true
+    }
+
+    /// A stream survives the loss of any minority only if every node has a replica.
+    fn properties(&self) -> Properties {
+        let mut properties = Properties::default();
+        properties.survives_minority_of = self.replicas.unwrap_or(MAX_REPLICAS);
+        properties
     }
 
     fn nodes(&self) -> (RangeInclusive<u16>, u16) {

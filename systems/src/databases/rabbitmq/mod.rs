@@ -28,7 +28,7 @@ use rashomon_harness::plan::Plan;
 use rashomon_harness::run::inputs::Inputs;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{
-    BoxFuture, Cluster, Profile, System, SystemError, Unsuitable, Variation,
+    BoxFuture, Cluster, Profile, Properties, System, SystemError, Unsuitable, Variation,
 };
 use rashomon_nemesis::{Launch, Node, Tool};
 
@@ -138,6 +138,10 @@ impl System for RabbitMq {
 
     fn is_selectable(&self) -> bool {
         true
+    }
+
+    fn properties(&self) -> Properties {
+        Properties::default().surviving_minority(!self.is_mirrored)
     }
 
     fn nodes(&self) -> (RangeInclusive<u16>, u16) {

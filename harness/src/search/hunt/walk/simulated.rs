@@ -24,6 +24,8 @@ const WALK_LENGTHS: RangeInclusive<u64> = 200..=1_500;
 const REST: u64 = 250;
 /// The lower limit on the number of those writes.
 const REST_WRITES_MIN: u64 = 3;
+/// The probability that a healing step first waits for the majority to serve.
+const HOLD_CHANCE: f64 = 0.5;
 
 /// The simulated run that walks are generated for.
 #[derive(Debug)]
@@ -68,6 +70,19 @@ impl SimulatedRun<'_> {
             steps.push(step::wait(Some(Event::Writes(rest_writes)), round(rest_deadline)));
             steps.extend(walk.steps);
             elapsed += rest + walk.elapsed;
+        }
+        steps
+    }
+
+    /// Like [`Self::walks`], but some faults last until a healthy majority has served or missed its deadline.
+    pub fn walks_with_holds(&self, rng: &mut ChaCha8Rng) -> Vec<ScheduleLine> {
+        let mut steps = Vec::new();
+        for step in self.walks(rng) {
+            let heals = step.directive.is_none() && !step.step.fault.is_injection();
+            if heals && rng.random_bool(HOLD_CHANCE) {
+                steps.push(step::wait(Some(Event::Majority), millis(self.time_limit).max(1)));
+            }
+            steps.push(step);
         }
         steps
     }

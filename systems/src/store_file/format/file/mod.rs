@@ -228,6 +228,11 @@ pub(crate) struct File {
     /// Random faults wait up to twice as long for a failover, and without this field up to a minute.
     /// `rashomon hunt` scales the timing of its faults by it, and without it by 3000.
     pub(crate) election_time_ms: Option<u32>,
+    /// Whether the store claims that any majority of its nodes accepts writes while the others are down
+    /// or cut off. Without this claim, a majority must do so only if it has done so earlier in the run.
+    /// Default: false.
+    #[serde(default)]
+    pub(crate) survives_minority: bool,
     /// Headers of every HTTP request. A request with a body also gets `Content-Type:
     /// application/json`.
     #[serde(default)]

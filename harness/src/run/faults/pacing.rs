@@ -8,11 +8,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use rashomon_nemesis::{Action, Node, NodeFault, Pick, Resolved};
+use rashomon_nemesis::{Node, Pick, Resolved};
 
 use super::FaultScheduler;
 use crate::plan::Plan;
-use crate::run::clients::Completion;
+use crate::run::failover::Failover;
 use crate::run::{Alarm, EffectQueue, nanoseconds};
 use crate::system::System;
 
@@ -29,21 +29,6 @@ pub(crate) fn longest_failover(system: &dyn System) -> Duration {
         true => 2 * system.election_time(),
         false => system.election_time().max(LONGEST_GUESS),
     }
-}
-
-/// Returns the nodes that `action` stops, pauses or keeps from reaching a majority, if they are a
-/// minority of `members`. The others can then elect a leader.
-pub(crate) fn lost_minority(action: &Action, members: &BTreeSet<Node>) -> Option<BTreeSet<Node>> {
-    let lost: BTreeSet<Node> = match action {
-        Action::Shutdown(_, nodes) | Action::Node(NodeFault::Pause, nodes) => nodes & members,
-        Action::Link(fault, links) if fault.blocks_all_messages() => {
-            let unreachable =
-                |node: Node| members.iter().filter(|to| links.contains(node, **to)).count();
-            members.iter().copied().filter(|node| 2 * unreachable(*node) > members.len()).collect()
-        }
-        _ => return None,
-    };
-    (!lost.is_empty() && 2 * lost.len() < members.len()).then_some(lost)
 }
 
 /// The progress through a plan of default random faults. Times are in nanoseconds.
@@ -64,20 +49,12 @@ pub(super) struct Pacing {
     timeout: u64,
     /// The total length of the waits that ended without a failover.
     futile: u64,
-    wait: Option<FailoverWait>,
+    /// Whether the next step waits for the current failover.
+    is_waiting: bool,
     /// The nodes that have acknowledged a write since the last fault began.
     writers: BTreeSet<Node>,
     /// The nodes that have had their turn as a fault's victim.
     tried: BTreeSet<Node>,
-}
-
-#[derive(Clone, Debug)]
-struct FailoverWait {
-    lost: BTreeSet<Node>,
-    since: u64,
-    awaits_election: bool,
-    /// The time at which another node first acknowledged a write.
-    first_write: Option<u64>,
 }
 
 impl Pacing {
@@ -100,23 +77,8 @@ impl Pacing {
         })
     }
 
-    pub(super) fn on_election(&mut self, leader: Node) {
-        if let Some(wait) = &mut self.wait {
-            wait.awaits_election &= wait.lost.contains(&leader);
-        }
-    }
-
-    pub(super) fn on_operation_succeeded(&mut self, completion: &Completion, node: Node, now: u64) {
-        if !completion.is_write {
-            return;
-        }
+    pub(super) fn on_write_acknowledged(&mut self, node: Node) {
         self.writers.insert(node);
-        if let Some(wait) = self.wait.as_mut().filter(|wait| !wait.awaits_election)
-            && completion.invoked_at >= wait.since
-            && !wait.lost.contains(&node)
-        {
-            wait.first_write.get_or_insert(now);
-        }
     }
 
     /// Returns the nodes that may stand in for an unknown leader: those that acknowledge writes, in
@@ -129,12 +91,12 @@ impl Pacing {
     }
 
     /// Returns the time of the next step, which was planned for the time `planned`.
-    fn time_of_next_step(&self, planned: u64) -> u64 {
+    fn time_of_next_step(&self, planned: u64, awaited: Option<&Failover>) -> u64 {
         let due = planned + self.delay;
-        let Some(wait) = &self.wait else { return due };
-        let end = match wait.first_write {
+        let Some(failover) = awaited else { return due };
+        let end = match failover.completed() {
             Some(time) => time + self.step_length / 2,
-            None => wait.since + self.timeout,
+            None => failover.from + self.timeout,
         };
         let reserved = self.first_cycle_end.saturating_sub(planned);
         end.min(self.time_limit.saturating_sub(reserved)).max(due)
@@ -150,7 +112,8 @@ impl FaultScheduler {
         let number = pacing.next_step;
         let Some(step) = self.pending_steps.get(&number) else { return };
         let planned = nanoseconds(step.at);
-        let due = pacing.time_of_next_step(planned);
+        let awaited = self.failovers.current.as_ref().filter(|_| pacing.is_waiting);
+        let due = pacing.time_of_next_step(planned, awaited);
         if out.now < due {
             if std::mem::replace(&mut pacing.timer, due) != due {
                 out.set_timer(due, Alarm::Step(number));
@@ -162,9 +125,10 @@ impl FaultScheduler {
         if step.fault.is_injection() && out.now + length / 2 > pacing.time_limit {
             return;
         }
-        if let Some(wait) = pacing.wait.take().filter(|wait| wait.first_write.is_none()) {
-            pacing.futile += out.now.saturating_sub(wait.since);
+        if let Some(failover) = awaited.filter(|failover| failover.completed().is_none()) {
+            pacing.futile += out.now.saturating_sub(failover.from);
         }
+        pacing.is_waiting = false;
         pacing.next_step += 1;
         pacing.step_length = length;
         pacing.delay = out.now - planned;
@@ -178,69 +142,19 @@ impl FaultScheduler {
     pub(super) fn await_failover(&mut self, resolved: &Resolved, now: u64) {
         let Some(pacing) = &mut self.pacing else { return };
         pacing.writers.clear();
-        let members = &self.cluster.nodes - &self.tracker.roles.spared;
-        let Some(lost) = lost_minority(&resolved.action, &members) else { return };
-        pacing.tried.extend(&lost);
+        let Some(Failover { lost, .. }) = &self.failovers.current else { return };
+        pacing.tried.extend(lost);
         // Rolling restarts and crash loops name their nodes, and are meant to be quick.
         let is_named = |pick: &Pick| matches!(pick, Pick::Node(_));
         let names_nodes =
             resolved.asked.clone().sets_mut().iter().any(|set| set.0.iter().any(is_named));
         let may_hit_leader = resolved.leader.is_none_or(|leader| lost.contains(&leader));
-        if may_hit_leader && !names_nodes && FUTILE_WAIT_RATIO * pacing.futile <= now {
-            pacing.wait = Some(FailoverWait {
-                lost,
-                since: now,
-                awaits_election: resolved.leader.is_some(),
-                first_write: None,
-            });
-        }
-    }
-
-    /// Returns whether the run waits for the other nodes to replace `node`.
-    pub(in crate::run) fn awaits_failover_from(&self, node: Node) -> bool {
-        let wait = self.pacing.as_ref().and_then(|pacing| pacing.wait.as_ref());
-        wait.is_some_and(|wait| wait.lost.contains(&node))
+        pacing.is_waiting =
+            may_hit_leader && !names_nodes && FUTILE_WAIT_RATIO * pacing.futile <= now;
     }
 
     /// Makes the faults of `plan` last until `system` has failed over.
     pub(in crate::run) fn pace(&mut self, plan: &Plan, system: &dyn System) {
         self.pacing = Pacing::of(plan, system);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_failover_is_expected_only_if_a_majority_remains() {
-        for (size, tolerated) in [(1, 0), (2, 0), (3, 1), (4, 1), (5, 2), (6, 2)] {
-            for count in 1..=size {
-                let pause = Action::Node(NodeFault::Pause, Node::first(count).collect());
-                let lost = lost_minority(&pause, &Node::first(size).collect());
-                assert_eq!(lost.is_some(), count <= tolerated, "{count} of {size}");
-            }
-        }
-    }
-
-    #[test]
-    fn only_a_new_write_at_another_node_ends_the_wait() {
-        for (invoked_at, is_write, node, end) in [
-            (100, true, 2, 300),
-            (99, true, 2, 1_100),
-            (100, false, 2, 1_100),
-            (100, true, 1, 1_100),
-        ] {
-            let wait = FailoverWait {
-                lost: [Node(1)].into(),
-                since: 100,
-                awaits_election: false,
-                first_write: None,
-            };
-            let mut pacing =
-                Pacing { wait: Some(wait), timeout: 1_000, time_limit: 5_000, ..Pacing::default() };
-            pacing.on_operation_succeeded(&Completion { invoked_at, is_write }, Node(node), 300);
-            assert_eq!(pacing.time_of_next_step(200), end, "{invoked_at} {is_write} {node}");
-        }
     }
 }

@@ -1,0 +1,367 @@
+//! The rule that a healthy majority serves: while a minority is down or cut off completely, the other
+//! nodes must accept a write before a deadline.
+//!
+//! The rule applies while a fault of the workload lasts, and in the [`final_step`] after the recovery.
+//! It applies only where the store has an [`Obligation`]. The workload's clients may be busy with the
+//! lost nodes or with a locked key, so the rule has its own [`writers`]. Only the live driver runs this.
+
+mod final_step;
+mod final_writes;
+mod updates;
+mod writers;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use rashomon_checker::verdict::{Finding, FindingKind};
+use rashomon_nemesis::{FaultPlan, Node};
+
+use super::clients::Completion;
+use super::failover::Failover;
+use super::faults::Obligation;
+use super::{Run, fault_log, longest_failover, nanoseconds, probe};
+use crate::facts::at_time;
+use crate::operation::{Answer, Operation, Outcome};
+use crate::plan::Plan;
+use crate::run_files::redaction::redact;
+use crate::system::System;
+use crate::text::figures::span;
+use final_step::FinalStep;
+use updates::{AcceptedUpdates, rejection};
+use writers::Writers;
+
+/// The name of the finding that a healthy majority accepted no write.
+const MAJORITY_STALLED: &str = "majority-stalled";
+/// The name of the finding that no operation succeeded after the first random fault.
+const FROZEN: &str = "frozen";
+/// The deadline as a multiple of a declared election time, which allows for many split votes.
+const DECLARED_ELECTIONS: u32 = 10;
+/// The same for a default election time, which is generous itself.
+const DEFAULT_ELECTIONS: u32 = 3;
+/// The deadline as a multiple of the longest time that a majority has taken to serve.
+const OBSERVED_OUTAGES: u64 = 5;
+/// The shortest deadline in virtual time, unless the user has set a recovery timeout.
+const VIRTUAL_DEADLINE_MIN: Duration = Duration::from_secs(5);
+/// The number of writes that each node of a majority must have failed to accept.
+const MIN_ATTEMPTS: u32 = 3;
+/// Interval at which nodes that have exited on purpose are restarted, while a majority does not serve.
+const RESTART_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The state of the rule and of the final step. Times are in nanoseconds.
+#[derive(Debug)]
+pub(super) struct Liveness {
+    /// The least time that a majority gets.
+    allowed: u64,
+    election_time: u64,
+    longest_failover: u64,
+    /// The time that the final writes get, if the user has set one.
+    recovery_timeout: Option<Duration>,
+    /// Whether no operation of the workload reads a key that the workload has not written.
+    ignores_other_keys: bool,
+    has_random_faults: bool,
+    /// The latest time at which a successful operation of the workload was invoked.
+    last_success: u64,
+    updates: AcceptedUpdates,
+    writers: Writers,
+    demand: Option<Demand>,
+    final_step: FinalStep,
+    /// A missed deadline that the driver has not taken yet.
+    finding: Option<Finding>,
+    /// Whether the run was stopped or a deadline was missed, so that nothing more is tested.
+    is_stopped: bool,
+    /// The time at which there is something to do, unless an input arrives before.
+    pub(super) wake: u64,
+    outcome: LivenessOutcome,
+}
+
+/// The wait for a majority that must serve.
+#[derive(Debug)]
+struct Demand {
+    /// The start of its failover.
+    since: u64,
+    deadline: u64,
+    /// The time at which nodes that have exited are restarted next.
+    next_restart: u64,
+    /// The number of writes that each node has failed to accept.
+    failures: BTreeMap<Node, u32>,
+    /// The nodes at which a write has failed after the deadline.
+    overdue: BTreeSet<Node>,
+    last_error: String,
+}
+
+/// What a run says about its final step, unless it has a violation.
+#[derive(Debug, Default)]
+pub(crate) struct LivenessOutcome {
+    /// The warning about the keys that accepted no final write.
+    pub(crate) warning: Option<String>,
+    /// The minorities without which the cluster accepted a write after its recovery.
+    pub(crate) figure: Option<String>,
+    /// The nodes that were never needed for such a write.
+    pub(crate) caveat: Option<String>,
+}
+
+impl Run {
+    /// Makes the run end with the final step, which has only the final writes unless the rule
+    /// [is enforced](Self::require_healthy_majority). `patience` is the default recovery timeout.
+    pub(crate) fn enable_final_step(
+        &mut self,
+        plan: &Plan,
+        system: &dyn System,
+        recovery_timeout: Option<Duration>,
+        patience: Duration,
+    ) {
+        let elections =
+            if system.declares_election_time() { DECLARED_ELECTIONS } else { DEFAULT_ELECTIONS };
+        // A process may also have to start, reconnect and catch up.
+        let least = match system.has_virtual_time() {
+            true => VIRTUAL_DEADLINE_MIN,
+            false => patience.max(longest_failover(system)),
+        };
+        let allowed = recovery_timeout.unwrap_or(least);
+        self.liveness = Some(Box::new(Liveness {
+            allowed: nanoseconds(system.election_time().saturating_mul(elections).max(allowed)),
+            election_time: nanoseconds(system.election_time()),
+            longest_failover: nanoseconds(longest_failover(system)),
+            recovery_timeout,
+            ignores_other_keys: probe::write_function(plan).is_some(),
+            has_random_faults: matches!(plan.faults, FaultPlan::Drawn { .. }),
+            last_success: 0,
+            updates: AcceptedUpdates::new(plan.workload),
+            writers: Writers::default(),
+            demand: None,
+            final_step: FinalStep::NotBegun,
+            finding: None,
+            is_stopped: false,
+            wake: u64::MAX,
+            outcome: LivenessOutcome::default(),
+        }));
+    }
+
+    /// Enforces the rule. If the store `claims_any_minority`, every healthy majority must serve.
+    pub(crate) fn require_healthy_majority(&mut self, claims_any_minority: bool) {
+        self.faults.failovers.is_enforced = true;
+        self.faults.failovers.claims_any_minority = claims_any_minority;
+    }
+
+    /// Takes the finding that a majority has missed its deadline, which the machine may still excuse.
+    pub(crate) fn take_missed_deadline(&mut self) -> Option<Finding> {
+        self.liveness.as_mut()?.finding.take()
+    }
+
+    pub(crate) fn take_liveness_outcome(&mut self) -> LivenessOutcome {
+        self.liveness.take().map(|liveness| liveness.outcome).unwrap_or_default()
+    }
+
+    /// Returns whether `client` is one of the rule's writers.
+    pub(super) fn is_writer(&self, client: usize) -> bool {
+        self.liveness.as_ref().is_some_and(|liveness| liveness.writers.contains(client))
+    }
+
+    /// Handles the `outcome` of the pending operation of `client`, which is not a writer.
+    pub(super) fn note_outcome(&mut self, client: usize, outcome: &Outcome) {
+        let is_working = self.is_working();
+        let (Some(liveness), Some(operation)) = (&mut self.liveness, self.clients.pending(client))
+        else {
+            return;
+        };
+        liveness.updates.record(operation, outcome);
+        if is_working && rejection(outcome).is_none() {
+            let invoked_at = self.clients.completion(client).invoked_at;
+            liveness.last_success = liveness.last_success.max(invoked_at);
+        }
+    }
+
+    /// Handles the completion of a write by the writer `client`.
+    pub(super) fn on_writer_answer(&mut self, client: usize, answer: &Answer) {
+        let now = self.out.now;
+        let Some(liveness) = &mut self.liveness else { return };
+        let Some((home, invoked_at)) = liveness.writers.on_answer(client, answer, now) else {
+            return;
+        };
+        let error = rejection(&answer.outcome).map(redact);
+        if let FinalStep::Writing { writes, .. } = &mut liveness.final_step {
+            return writes.on_answer(home, error);
+        }
+        if let Some(demand) = liveness.demand.as_mut().filter(|demand| invoked_at >= demand.since) {
+            *demand.failures.entry(home).or_default() += 1;
+            demand.overdue.extend(Some(home).filter(|_| now >= demand.deadline));
+            let error = error.as_deref().unwrap_or("only a lost node accepted it");
+            demand.last_error = format!("the last write at {}: {error}", self.names.name_of(home));
+        }
+        if error.is_none() {
+            self.faults.note_service(&Completion { invoked_at, is_write: true }, answer.node, now);
+        }
+    }
+
+    /// Lets the rule and the final step react to the latest input.
+    pub(super) fn advance_liveness(&mut self) {
+        let Some(liveness) = &mut self.liveness else { return };
+        liveness.wake = u64::MAX;
+        self.faults.note_disturbances();
+        self.advance_demand();
+        self.advance_final_step();
+    }
+
+    /// Sends the writes that are due to a majority that must serve, or reports its missed deadline.
+    fn advance_demand(&mut self) {
+        let is_working = self.is_working();
+        let Some(liveness) = &mut self.liveness else { return };
+        let failovers = &mut self.faults.failovers;
+        // A store that has shown only one key may ignore keys, and the workload would see the write.
+        let can_write = !is_working || liveness.ignores_other_keys && self.clients.key_count() > 1;
+        if liveness.is_stopped || !can_write || !liveness.updates.has_template() {
+            failovers.obligation = None;
+        }
+        let (Some(obligation), Some(failover)) = (failovers.obligation, &failovers.current) else {
+            liveness.demand = None;
+            return;
+        };
+        let (now, failover) = (self.out.now, failover.clone());
+        let allowed = liveness.allowed.max(OBSERVED_OUTAGES * failovers.longest_outage);
+        liveness.demand.take_if(|demand| demand.since != failover.from);
+        let demand = liveness.demand.get_or_insert_with(|| Demand {
+            since: failover.from,
+            deadline: failover.from.saturating_add(allowed),
+            next_restart: failover.from.saturating_add(liveness.election_time),
+            failures: BTreeMap::new(),
+            overdue: BTreeSet::new(),
+            last_error: String::new(),
+        });
+        // The workload's own writes usually suffice.
+        let first_write = failover.from + if is_working { liveness.election_time } else { 0 };
+        if now < first_write {
+            liveness.wake = first_write;
+            return;
+        }
+        let homes = &(&self.faults.living_members() - &failover.lost) - &self.internal;
+        let has_failed =
+            |node: &Node| demand.overdue.contains(node) && demand.failures[node] >= MIN_ATTEMPTS;
+        if homes.is_empty() {
+            self.faults.failovers.obligation = None;
+        } else if homes.iter().all(has_failed) {
+            self.report_missed_deadline(&failover, obligation);
+        } else {
+            if now >= demand.next_restart {
+                demand.next_restart = now + nanoseconds(RESTART_INTERVAL);
+                self.faults.restart_exited_nodes(&mut self.out);
+            }
+            for node in homes {
+                match liveness.writers.ready_at(node) {
+                    Some(time) if time <= now => {
+                        let update: Operation = liveness.updates.next_update(!is_working);
+                        liveness.writers.write(node, update, &mut self.clients, &mut self.out);
+                    }
+                    time => liveness.wake = liveness.wake.min(time.unwrap_or(u64::MAX)),
+                }
+            }
+        }
+    }
+
+    fn report_missed_deadline(&mut self, failover: &Failover, obligation: Obligation) {
+        let now = self.out.now;
+        let majority = &self.faults.counted_members() - &failover.lost;
+        let lost = self.list_nodes(&failover.lost, "and");
+        let reason = match obligation {
+            Obligation::Claimed => {
+                "the store claims to survive the loss of any minority".to_owned()
+            }
+            Obligation::ServedAt(time) => {
+                format!("they served without {lost} {}", at_time(Duration::from_nanos(time)))
+            }
+        };
+        let leader = self.faults.leader().filter(|leader| majority.contains(leader));
+        // A summary shows only the beginning.
+        let message = format!(
+            "{}, {} accepted no write for {} with {lost} {}, so {} is probably stuck; {reason}, and they \
+             were running and connected{}{}",
+            at_time(Duration::from_nanos(now)),
+            self.list_nodes(&majority, "and"),
+            span(now - failover.from),
+            if failover.is_partition { "cut off" } else { "down or paused" },
+            self.list_nodes(&self.suspects(&majority, leader), "or"),
+            if self.is_working() { "" } else { " after the final reads" },
+            if failover.leader.is_some() && leader.is_none() { ", but had no leader" } else { "" },
+        );
+        self.faults.failovers.obligation = None;
+        let Some(liveness) = &mut self.liveness else { return };
+        let mut finding = Finding::new(FindingKind::NotRecovered, message).named(MAJORITY_STALLED);
+        finding.details.extend(liveness.demand.take().map(|demand| demand.last_error));
+        finding.details.push("if the store needs more time, raise --recovery-timeout".into());
+        liveness.finding = Some(finding);
+        liveness.is_stopped = true;
+    }
+
+    /// Returns the nodes of `majority` that are probably stuck: those that have not been needed for the
+    /// longest time. Its `leader` is needed all the time.
+    fn suspects(&self, majority: &BTreeSet<Node>, leader: Option<Node>) -> BTreeSet<Node> {
+        let last_needed = |node: Node| match leader == Some(node) {
+            true => Some(u64::MAX),
+            false => self.faults.failovers.last_needed(node),
+        };
+        let oldest = majority.iter().map(|node| last_needed(*node)).min().flatten();
+        majority.iter().copied().filter(|node| last_needed(*node) == oldest).collect()
+    }
+
+    /// Lists the names of `nodes`, with `conjunction` before the last.
+    fn list_nodes(&self, nodes: &BTreeSet<Node>, conjunction: &str) -> String {
+        match self.names.names_of(nodes).split_last() {
+            Some((last, [])) => last.clone(),
+            Some((last, others)) => format!("{} {conjunction} {last}", others.join(", ")),
+            None => String::new(),
+        }
+    }
+
+    /// Records a finding if the workload, which ends now, has got nothing done since its first random
+    /// fault. A missed deadline would need an obligation, so this only prevents a VALID verdict.
+    pub(super) fn check_for_freeze(&mut self) {
+        let Some(liveness) = self.liveness.as_ref().filter(|it| it.has_random_faults) else {
+            return;
+        };
+        let Some(first_fault) = self.faults.first_injected else { return };
+        let length = self.out.now - first_fault;
+        let has_healed = self.executed_steps().iter().any(|step| !step.fault.is_injection());
+        let is_frozen = liveness.last_success < first_fault
+            && has_healed
+            && length >= liveness.election_time.saturating_mul(2);
+        if !is_frozen || !self.faults.failovers.is_enforced {
+            return;
+        }
+        let advice = match length < liveness.longest_failover {
+            true => {
+                "that may be a bug, or the store may need longer for an election; then raise --time-limit"
+            }
+            false => "that may be a bug",
+        };
+        let message = format!(
+            "no operation succeeded in the {} from the first fault to the end of the workload, so a \
+             connected majority served nothing, even after a fault was healed; {advice}",
+            span(length)
+        );
+        self.out.record(fault_log::finding(
+            &Finding::new(FindingKind::NoWrites, message).named(FROZEN),
+        ));
+    }
+
+    /// Returns whether a majority must serve, and its time is running.
+    pub(super) fn awaits_majority(&self) -> bool {
+        self.liveness.as_ref().is_some_and(|liveness| liveness.demand.is_some())
+    }
+
+    /// Ends the rule's demands and the final step, because the run is being stopped.
+    pub(super) fn stop_liveness(&mut self) {
+        self.liveness.iter_mut().for_each(|liveness| liveness.is_stopped = true);
+    }
+}
+
+impl Liveness {
+    /// Gives the store more time, because the machine did not run it for `stall`.
+    pub(super) fn postpone(&mut self, stall: u64) {
+        if let Some(demand) = self.demand.as_mut().filter(|_| stall > 0) {
+            demand.deadline = demand.deadline.saturating_add(stall);
+            demand.overdue.clear();
+        }
+        if let FinalStep::Writing { writes, .. } = &mut self.final_step {
+            writes.postpone(stall);
+        }
+    }
+}

@@ -1,0 +1,159 @@
+//! Derives updates that a working store must accept from those that it has accepted.
+
+use std::collections::VecDeque;
+
+use rashomon_checker::history::Value;
+use rustc_hash::FxHashMap;
+
+use crate::facts::is_mismatch;
+use crate::operation::{Operation, Outcome, Step, TRANSACTION};
+use crate::workload::WorkloadName;
+
+/// Maximum number of keys that get a final write.
+const MAX_KEYS: usize = 1_000;
+/// The first value of such an update. No workload uses it, so a store that rejects duplicates accepts it.
+const FRESH_VALUE: i64 = 2_000_000_011;
+/// The number of the first key that no workload uses.
+const FRESH_KEY: i64 = 950_000_000;
+
+/// The updates that each key has accepted during the workload. A queue has the key nil.
+#[derive(Debug)]
+pub(super) struct AcceptedUpdates {
+    workload: WorkloadName,
+    keys: FxHashMap<Value, KeyUpdates>,
+    /// The latest accepted update that succeeds however often it is repeated, and on any key.
+    template: Option<Operation>,
+    /// The number of updates that have been derived from `template`.
+    derived: i64,
+}
+
+#[derive(Debug, Default)]
+struct KeyUpdates {
+    /// The latest successful update of each kind.
+    accepted: Vec<Operation>,
+    /// Whether the key's latest update did not succeed.
+    is_suspect: bool,
+}
+
+impl AcceptedUpdates {
+    pub(super) fn new(workload: WorkloadName) -> Self {
+        AcceptedUpdates { workload, keys: FxHashMap::default(), template: None, derived: 0 }
+    }
+
+    pub(super) fn record(&mut self, operation: &Operation, outcome: &Outcome) {
+        if self.workload.is_read(operation) {
+            return;
+        }
+        for (key, update) in repeatable_updates(self.workload, operation, FRESH_VALUE) {
+            let updates = self.keys.entry(key).or_default();
+            updates.is_suspect = rejection(outcome).is_some();
+            if matches!(outcome, Outcome::Ok(_)) {
+                // An account can run out of money.
+                if self.workload.custom().is_none() && &*update.f != "transfer" {
+                    self.template = Some(update.clone());
+                }
+                updates.accepted.retain(|earlier| earlier.f != update.f);
+                updates.accepted.push(update);
+            }
+        }
+    }
+
+    /// Takes the keys to write, suspect ones first, each with the updates to try in turn.
+    pub(super) fn take(&mut self) -> VecDeque<(Value, Vec<Operation>)> {
+        // A custom update may rightly fail when it is repeated, so that alone proves nothing.
+        let is_custom = self.workload.custom().is_some();
+        let is_tested = |updates: &KeyUpdates| updates.is_suspect || !is_custom;
+        let mut keys: Vec<_> = self
+            .keys
+            .drain()
+            .filter(|(_, updates)| !updates.accepted.is_empty() && is_tested(updates))
+            .collect();
+        rashomon_checker::sort::by(&mut keys, |(key, updates)| (!updates.is_suspect, key.clone()));
+        keys.into_iter().take(MAX_KEYS).map(|(key, updates)| (key, updates.accepted)).collect()
+    }
+
+    pub(super) fn has_template(&self) -> bool {
+        self.template.is_some()
+    }
+
+    /// Returns an update with a new value, of a new key that nothing can have locked. If it
+    /// `may_reuse_key`, every other one has a key of the workload, in case the store has no others.
+    ///
+    /// # Panics
+    /// Unless there [is a template](Self::has_template).
+    pub(super) fn next_update(&mut self, may_reuse_key: bool) -> Operation {
+        self.derived += 1;
+        let template = self.template.as_ref().expect("the caller has checked for a template");
+        let mut updates = repeatable_updates(self.workload, template, FRESH_VALUE + self.derived);
+        let (key, update) = updates.pop().expect("a template is repeatable");
+        let number = FRESH_KEY + self.derived;
+        let key = match key {
+            // Unlike a regular pattern, this gives each of several writers both kinds of key.
+            _ if may_reuse_key && self.derived.count_ones() % 2 == 1 => return update,
+            Value::Nil => return update,
+            Value::Int(_) => Value::Int(number),
+            _ => Value::text(format!("x{number}")),
+        };
+        match update.steps().pop().filter(|_| &*update.f == TRANSACTION) {
+            Some(step) => Operation::transaction([Step { key, ..step }]),
+            None => Operation { key: Some(key), ..update },
+        }
+    }
+}
+
+/// Returns the keys that `operation` updates, each with an update of the same kind that a working
+/// store accepts at any later time. It has this `value`, if it can have any.
+fn repeatable_updates(
+    workload: WorkloadName,
+    operation: &Operation,
+    value: i64,
+) -> Vec<(Value, Operation)> {
+    let key = operation.key.clone().unwrap_or_default();
+    let fresh =
+        |f: &str| Operation { f: f.into(), key: operation.key.clone(), value: value.into() };
+    match &*operation.f {
+        _ if workload.custom().is_some() => vec![(key, operation.clone())],
+        "write" | "cas" => vec![(key, fresh("write"))],
+        f @ ("append" | "add" | "send" | "put" | "enqueue") => vec![(key, fresh(f))],
+        "increment" => vec![(key, operation.clone())],
+        "transfer" => operation.keys().into_iter().map(|key| (key, operation.clone())).collect(),
+        TRANSACTION => {
+            let updates = operation.steps().into_iter().filter(|step| !step.is_read());
+            let alone = |step: Step| Operation::transaction([Step { value: value.into(), ..step }]);
+            updates.map(|step| (step.key.clone(), alone(step))).collect()
+        }
+        // A lease may have expired, and a queue may be empty.
+        _ => Vec::new(),
+    }
+}
+
+/// Returns the error of an update that the store did not serve. A mismatch is no such error.
+pub(super) fn rejection(outcome: &Outcome) -> Option<&str> {
+    match outcome {
+        Outcome::Fail(why) if is_mismatch(why) => None,
+        Outcome::Fail(why) | Outcome::Info(why) => Some(why),
+        Outcome::Ok(_) => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_is_written_first_if_its_last_update_was_not_served() {
+        for (outcome, first) in [
+            (Outcome::Ok(Value::Nil), "a"),
+            (Outcome::Fail(format!("{}3", rashomon_checker::consistency::MISMATCH)), "a"),
+            (Outcome::Fail("locked".into()), "b"),
+            (Outcome::Info("timeout".into()), "b"),
+        ] {
+            let mut updates = AcceptedUpdates::new(WorkloadName::default());
+            for write in ["write a 1", "write b 1"] {
+                updates.record(&write.parse().unwrap(), &Outcome::Ok(Value::Nil));
+            }
+            updates.record(&"cas b 1 2".parse().unwrap(), &outcome);
+            assert_eq!(updates.take()[0].0, Value::text(first), "{outcome:?}");
+        }
+    }
+}
