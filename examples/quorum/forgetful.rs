@@ -39,6 +39,7 @@ impl Embedded for Replica {
     const NAME: &str = "quorum";
     const FUNCTIONS: &[&str] = &["read", "write"];
     const HAS_LEADER: bool = false;
+    const SURVIVES_MINORITY: bool = true;
 
     async fn start(setup: Setup) -> Result<Self, StartError> {
         let values: Arc<Mutex<BTreeMap<_, _>>> = Arc::default();

@@ -9,7 +9,8 @@ pub(super) const TOPICS: &[Topic] = topics! {
         "A kind of violation: a client got a wrong result, or replicas differ, but no data is known \
          to be lost."
     "outage, no recovery":
-        "The least severe kind of violation: the store did not recover after all faults were healed. \
+        "The least severe kind of violation: the store did not recover after all faults were healed, \
+         or a healthy majority accepted no write. \
          In a warning, an outage is a time without a successful operation."
     "data-missing":
         "A violation: after all faults were healed, a node responds but no longer has the test's \

@@ -73,6 +73,13 @@ pub(super) const TOPICS: &[Topic] = topics! {
     "missing-shards":
         "A problem: the work was split into shards (--shard), and the results of some shards are \
          missing. Unless another shard found a violation, the verdict is UNKNOWN."
+    "majority-stalled":
+        "A problem: a majority of the nodes was running and connected, but accepted no write before \
+         its deadline. It had to, because the store claims to survive the loss of any minority, or \
+         had served without the same nodes before. The verdict is VIOLATION."
+    "frozen":
+        "A problem: no operation succeeded from the first random fault to the end of the workload, \
+         even after a fault was healed. Unless there is a violation, the verdict is UNKNOWN."
     "no-reads, no-writes":
         "A problem: no read (or no write) succeeded during the workload, so consistency was not \
          tested. Final reads do not count. Unless there is a violation, the verdict is UNKNOWN."
