@@ -104,7 +104,10 @@ impl Gate {
 
     /// Waits for all blocking work, however long it takes.
     pub(super) fn drain(&self) {
+        // The node's clock stands still, and would keep the gate from opening.
+        let node_time = virtual_std::set_time(None);
         self.release();
+        virtual_std::set_time(node_time);
         let is_working = |threads: &mut Threads| threads.left < threads.expected;
         drop(self.changed.wait_while(lock(&self.threads), is_working));
     }

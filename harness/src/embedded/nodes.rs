@@ -44,7 +44,8 @@ impl<E: Embedded> Process<E> {
             // Another thread would not be deterministic. A task that a destructor spawns must not run.
             let handle = runtime.tokio().handle().clone();
             let _entered = handle.enter();
-            context.catch_panic(|| drop((runtime, node)));
+            // The runtime waits for blocking work, which may wait for something that the node owns.
+            context.catch_panic(|| drop((node, runtime)));
             return;
         }
         let shut_down = move || {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::judge::Judged;
 use crate::plan::{Hosting, Plan};
-use crate::run::live::RunError;
+use crate::run::live::{RunError, SharedRecorder};
 use crate::run::run_dir::RunDir;
 use crate::run::{Finished, Runner, RunnerError};
 use crate::system::{
@@ -88,11 +88,16 @@ impl<E: Embedded> VirtualTime for TestedStore<E> {
         let plan = plan.clone();
         let directory = directory.clone();
         let settings = self.settings.clone();
+        let recorder = SharedRecorder::default();
+        let shared = recorder.clone();
         let finished = Simulation::run(plan.seed, run.pace, async move |simulation| {
             let system = TestedStore { simulation: Some(simulation), run, ..Self::new(settings) };
             let runner = Runner::new(&system, &plan).recovery_timeout(run.recovery_timeout);
-            runner.until_violation(run.pace == Pace::Real).run(&directory).await
+            let runner = runner.sharing_recorder(shared).until_violation(run.pace == Pace::Real);
+            runner.run(&directory).await
         });
+        // A thread that is blocked cannot write the end of its history.
+        recorder.get().inspect(|recorder| recorder.flush());
         finished.unwrap_or_else(|obstacle| match obstacle {
             Obstacle::Io(source) => Err(RunnerError::Save(source)),
             Obstacle::Thread(_) => Err(RunnerError::NeedsRealTime(obstacle.to_string())),

@@ -27,6 +27,8 @@ pub(super) const TICK: Duration = Duration::from_millis(1);
 const SPINNING_NUDGES: u32 = 10;
 /// A spinning node gets another chance to rest after this many ticks, and after each power of that.
 const RETRY_TICKS: u32 = 10;
+/// A node that has begun to spin this often gets no such chance, because each takes much real time.
+const EPISODES_MAX: u32 = 4;
 
 /// The reason why a node's tasks stopped running.
 enum Stop {
@@ -50,6 +52,8 @@ pub(super) struct Turns {
     nudges: AtomicU32,
     /// The number of ticks for which the tasks have been spinning.
     spinning_ticks: AtomicU32,
+    /// The number of times that they have begun to spin.
+    episodes: AtomicU32,
 }
 
 impl Turns {
@@ -66,6 +70,7 @@ impl Turns {
             is_nudged: AtomicBool::new(false),
             nudges: AtomicU32::new(0),
             spinning_ticks: AtomicU32::new(0),
+            episodes: AtomicU32::new(0),
         });
         let [naming, starting, stopping, parking] = [(); 4].map(|()| turns.clone());
         let owner = context.clone();
@@ -133,6 +138,7 @@ impl Turns {
         let spinning_ticks = self.spinning_ticks.swap(0, Relaxed);
         let may_rest = spinning_ticks == 0
             || spinning_ticks > 1
+                && self.episodes.load(Relaxed) < EPISODES_MAX
                 && spinning_ticks == RETRY_TICKS.pow(spinning_ticks.ilog(RETRY_TICKS));
         let mut is_work_due = !may_rest;
         loop {
@@ -147,6 +153,7 @@ impl Turns {
                 Stop::BlockingWork if lock(&self.rng).random() => is_work_due = true,
                 Stop::BlockingWork => break,
                 Stop::Spinning => {
+                    self.episodes.fetch_add(u32::from(spinning_ticks == 0), Relaxed);
                     self.spinning_ticks.store(spinning_ticks + 1, Relaxed);
                     break runtime.block_on(tokio::task::yield_now());
                 }

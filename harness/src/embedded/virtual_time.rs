@@ -99,13 +99,14 @@ impl Simulation {
         // Counting the waits, instead of reading a clock, leaves out a suspension of the machine.
         let interval = Duration::from_secs(1) / CHECKS_PER_SECOND;
         let mut idle_checks = 0;
-        let mut last_tick = 0;
+        let mut last_turn = (0, None);
         while running.recv_timeout(interval) == Err(RecvTimeoutError::Timeout) {
-            let tick = simulation.ticks.load(Relaxed);
-            let is_idle = tick == last_tick && !simulation.is_over.load(Relaxed);
+            let current = lock(&simulation.current).clone();
+            let turn = (simulation.ticks.load(Relaxed), current.as_ref().map(|(node, _)| *node));
+            let is_idle = turn == last_turn && !simulation.is_over.load(Relaxed);
             idle_checks = if is_idle { idle_checks + 1 } else { 0 };
-            last_tick = tick;
-            let current = lock(&simulation.current).clone().filter(|_| is_idle);
+            last_turn = turn;
+            let current = current.filter(|_| is_idle);
             current.iter().for_each(|(_, turns)| turns.nudge(interval * idle_checks));
             if idle_checks == BLOCKED_SECONDS * CHECKS_PER_SECOND {
                 lock(&simulation.logs).iter().filter_map(Weak::upgrade).for_each(|log| log.save());

@@ -142,7 +142,11 @@ pub(crate) struct RunControl {
     pub(crate) has_probe: bool,
     /// Kinds of finding, such as "no fault took effect", that must not affect the verdict.
     pub(crate) waived: Vec<FindingKind>,
+    pub(crate) recorder: SharedRecorder,
 }
+
+/// Receives a run's recorder, so that another thread can flush it if the run is blocked.
+pub(crate) type SharedRecorder = Arc<OnceLock<Arc<Recorder>>>;
 
 impl RunControl {
     /// Returns whether a thread checks the history while it is recorded. It would interrupt virtual
@@ -166,6 +170,7 @@ impl Default for RunControl {
             late_write_limit: None,
             has_probe: false,
             waived: Vec::new(),
+            recorder: Arc::default(),
         }
     }
 }
@@ -283,6 +288,7 @@ pub(crate) async fn run_and_record(
     }
     let history = directory.new_history(plan.is_long());
     let recorder = Arc::new(Recorder::with_buffer(&history, !control.follows_history(system))?);
+    control.recorder.get_or_init(|| recorder.clone());
     tally.began.get_or_init(|| recorder.began());
     cluster.read().await.begin(recorder.began());
     if control.has_unstated_clocks == Some(true) {

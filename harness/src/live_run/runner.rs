@@ -188,6 +188,11 @@ impl<'a> Runner<'a> {
         self
     }
 
+    pub(crate) fn sharing_recorder(mut self, recorder: live::SharedRecorder) -> Self {
+        self.control.recorder = recorder;
+        self
+    }
+
     /// Keeps findings of these `kinds`, such as "no fault took effect", from making the verdict
     /// UNKNOWN. The history records that they were waived.
     #[must_use]

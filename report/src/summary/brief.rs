@@ -23,9 +23,10 @@ const MAX_WHOLE_DIAGRAM_LINES: usize = MAX_DRAWN_OPERATIONS + 1;
 const MIN_DIAGRAM_LINES: usize = 3;
 /// Number of characters above which a command is replaced, if another has the same effect.
 const MAX_COMMAND_LENGTH: usize = 300;
-/// Number of characters above which a command of the binary is left out in any case. The summary of the
-/// user's own program is shown only once, so its commands are whole.
+/// Number of characters above which a command is left out in any case.
 const MAX_PRINTED_COMMAND_LENGTH: usize = 1_000;
+/// The start of the command of a Rust test. Its summary cannot be shown again, so the command is whole.
+const RUST_TEST_COMMAND: &str = "RASHOMON_OPTIONS=";
 /// The text that follows the operation which a counterexample is about.
 const MARK: &str = "<- ";
 const NOT_MINIMISED: &str = "not fully minimised";
@@ -121,7 +122,7 @@ fn lines_within(value: &Value, look: &Look, room: usize) -> Vec<String> {
                 _ if is_one_line && length(text) <= MAX_COMMAND_LENGTH => text.clone(),
                 Some(alternative) => alternative.clone(),
                 None if is_one_line && length(text) <= MAX_PRINTED_COMMAND_LENGTH => text.clone(),
-                None if is_one_line && !text.starts_with("rashomon ") => text.clone(),
+                None if is_one_line && text.starts_with(RUST_TEST_COMMAND) => text.clone(),
                 None if is_one_line => "the command is long (see --verbose)".to_owned(),
                 None => "the command has several lines (see --verbose)".to_owned(),
             }]

@@ -561,6 +561,7 @@ fn a_store_that_cannot_be_simulated_gets_an_error() {
         "{message}"
     );
     assert!(files_named("log", dir.path()).concat().contains("about to block"));
+    assert!(histories(dir.path()).concat().contains("invoke"), "the history is lost");
 }
 
 #[test]
