@@ -589,6 +589,7 @@ impl LiveDriver {
         if run.is_unrecorded(index) {
             client.disable_failover();
         }
+        run.on_client_created(client.knows_node().then(|| client.home()));
         let task = ClientTask {
             client,
             worker,

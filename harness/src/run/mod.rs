@@ -486,7 +486,7 @@ impl Run {
                 self.on_writer_answer(client, &answer);
             }
             Input::Ended { client, answer } => {
-                self.note_outcome(client, &answer.outcome);
+                self.note_answer(client, &answer);
                 let completion = self.clients.completion(client);
                 let ended = self.clients.on_operation_completed(client, &answer, &mut self.out);
                 self.faults.on_operations_completed(ended, &mut self.out);

@@ -28,6 +28,15 @@ const LAGS: u8 = 7;
 const SLOW: u8 = 8;
 /// The same, and the store declares its election time.
 const DECLARED_SLOW: u8 = 9;
+/// A node that was lost counts again after three operations. Until then, the cluster survives no other loss.
+const DYNAMIC_QUORUM: u8 = 10;
+/// Only the keys of the workload exist.
+const FIXED_KEYS: u8 = 11;
+/// Only the values of the workload fit.
+const SMALL_VALUES: u8 = 12;
+
+/// The number of operations after which each node of the one `DYNAMIC_QUORUM` cluster has rejoined.
+static REJOINING: Mutex<BTreeMap<Node, u32>> = Mutex::new(BTreeMap::new());
 
 type Versioned = (u64, Option<i64>);
 
@@ -75,7 +84,19 @@ impl<const FLAW: u8, const CLAIMS: bool> Replica<FLAW, CLAIMS> {
         match FLAW {
             _ if 2 * answers.len() <= self.setup.nodes().count() => true,
             FREEZES => degraded.is_some() && self.started.elapsed() < Duration::from_secs(16),
+            DYNAMIC_QUORUM => {
+                let mut rejoining = REJOINING.lock().unwrap();
+                let lost = self.setup.nodes().filter(|node| !answers.contains_key(node));
+                rejoining.extend(lost.map(|node| (node, 3)));
+                if is_complete {
+                    rejoining.values_mut().for_each(|remaining| *remaining -= 1);
+                    rejoining.retain(|_, remaining| *remaining > 0);
+                }
+                rejoining.len() > 1 || rejoining.contains_key(&self.setup.node)
+            }
             _ if operation.is_read() => false,
+            FIXED_KEYS => operation.key_name().starts_with("x95000"),
+            SMALL_VALUES => operation.value.as_int().is_some_and(|value| value > 1_000_000_000),
             WRITES_TO_ALL => !is_complete,
             FIXED_PRIMARY => !answers.contains_key(&Node(1)),
             LOCKS_KEYS => locked.contains(&operation.key_name()),
@@ -253,6 +274,35 @@ fn a_precedent_needs_the_same_nodes_and_a_cut_is_none_for_a_kill() {
         let message = violation(test, &["served without"]);
         assert_eq!(!message.contains(AFTER_RECOVERY), is_judged, "{schedule}: {message}");
     }
+}
+
+#[test]
+fn a_graceful_stop_is_no_precedent() {
+    for (first, is_precedent) in [("pause n1", true), ("stop n1", false)] {
+        let schedule = format!("at 1s {first} for 1s; at 6s kill n1");
+        let test = once::<Replica<LOSES_TOLERANCE, false>>(18, &schedule);
+        match is_precedent {
+            true => drop(violation(test, &["served without n1"])),
+            false => assert!(passed(test).0.contains("no node was taken away")),
+        }
+    }
+}
+
+#[test]
+fn a_node_may_rejoin_before_the_next_is_taken_away() {
+    let (results, _) = passed(once::<Replica<DYNAMIC_QUORUM, false>>(7, EACH_NODE));
+    assert_eq!(results.matches("without n").count(), 2, "{results}");
+    let hasty = "at 7s cut n1 | rest; at 8s heal; at 8s cut n2 | rest for 12s";
+    passed(once::<Replica<DYNAMIC_QUORUM, false>>(21, &format!("{EACH_NODE}; {hasty}")));
+}
+
+#[test]
+fn a_store_that_rejects_only_the_rule_s_own_writes_is_not_accused() {
+    let (results, _) = passed(once::<Replica<SMALL_VALUES, false>>(7, EACH_NODE));
+    assert!(results.contains("no node was taken away"), "{results}");
+    // The only client talks to n1, so the majority gets no write of the workload.
+    let test = once::<Replica<FIXED_KEYS, true>>(24, "at 10s cut n1 | rest for 12s");
+    passed(test.options("--concurrency 1"));
 }
 
 #[test]

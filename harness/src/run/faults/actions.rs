@@ -22,7 +22,7 @@ impl FaultScheduler {
     ) {
         self.fault_count += 1;
         let action = resolved.action.clone();
-        self.failovers.end(out);
+        self.end_failover(out);
         self.failovers.on_injected(&action);
         self.active.record_injection(step, self.fault_count, &action);
         if let Action::Shutdown(_, nodes) = &action {
@@ -54,7 +54,8 @@ impl FaultScheduler {
         out: &mut EffectQueue,
     ) {
         if !action.is_empty() {
-            self.failovers.end(out);
+            self.end_failover(out);
+            self.failovers.on_heal();
         }
         if let Action::Restart(nodes) = &action {
             self.cluster.down.retain(|node| !nodes.contains(node));

@@ -227,6 +227,7 @@ impl FaultScheduler {
             ));
         } else if self.is_live {
             self.directives.actions.insert(fault, sentence);
+            self.failovers.on_admin_action();
             if self.is_in_sequence(number) {
                 self.sequence.admin_actions.insert(fault);
             }

@@ -9,7 +9,7 @@ use rashomon_nemesis::{
     Action, Direction, Grudge, LinkFault, Node, NodeFault, Part, Resolved, Shutdown,
 };
 
-use super::{FaultCommand, FaultScheduler, HealAction};
+use super::{FaultCommand, FaultScheduler, HealAction, OpenFault};
 use crate::run::EffectQueue;
 use crate::run::clients::Completion;
 use crate::run::failover::Failover;
@@ -53,6 +53,10 @@ pub(in crate::run) struct Failovers {
     /// Whether a healthy majority can have an obligation.
     pub(in crate::run) is_enforced: bool,
     pub(in crate::run) claims_any_minority: bool,
+    /// Whether some client chooses its nodes itself, so that it may never try the majority.
+    pub(in crate::run) has_unknown_routes: bool,
+    /// The nodes that have acknowledged a write, each with whether it has done so since the latest heal.
+    writers: BTreeMap<Node, bool>,
     /// The latest time of each precedent.
     precedents: BTreeMap<Precedent, u64>,
     /// Whether a majority has served after the loss of a known leader.
@@ -91,12 +95,13 @@ impl Failovers {
         }
     }
 
-    /// Ends and records the current failover, if there is one.
-    pub(super) fn end(&mut self, out: &mut EffectQueue) {
-        self.obligation = None;
-        if let Some(failover) = self.current.take().filter(|failover| failover.from < out.now) {
-            out.record(Failover { to: out.now, ..failover }.to_entry());
-        }
+    pub(super) fn on_heal(&mut self) {
+        self.writers.values_mut().for_each(|has_written| *has_written = false);
+    }
+
+    /// Forgets the precedents, because an admin action may have changed which nodes the store needs.
+    pub(super) fn on_admin_action(&mut self) {
+        self.precedents.clear();
     }
 
     /// Returns the latest time at which `node` was part of a majority that served alone.
@@ -166,6 +171,37 @@ impl FaultScheduler {
         self.note_disturbances();
     }
 
+    /// Ends and records the current failover, if there is one. It may set a precedent.
+    pub(super) fn end_failover(&mut self, out: &mut EffectQueue) {
+        self.failovers.obligation = None;
+        let Some(failover) = self.failovers.current.take() else { return };
+        if failover.from < out.now {
+            out.record(Failover { to: out.now, ..failover.clone() }.to_entry());
+        }
+        if let Some(time) = failover.served
+            && self.failovers.is_healthy
+            && self.was_loss_abrupt(&failover)
+        {
+            self.failovers.has_replaced_leader |= failover.has_lost_leader();
+            let Failover { lost, is_partition, .. } = failover;
+            let majority = &self.counted_members() - &lost;
+            self.failovers.precedents.insert(Precedent { lost, majority, is_partition }, time);
+        }
+    }
+
+    /// Returns whether the open faults have really taken out the nodes of `failover`, and without notice.
+    /// A node that stops gracefully can hand over its duties.
+    fn was_loss_abrupt(&self, failover: &Failover) -> bool {
+        let is_link = |fault: &&OpenFault| matches!(fault.action, Action::Link(..));
+        let is_abrupt = |fault: &OpenFault| {
+            fault.took_effect && !matches!(fault.action, Action::Shutdown(Shutdown::Stop, _))
+        };
+        // The final step's cuts are too short for a poll, but their kind has taken effect before.
+        let is_cut = self.is_over || self.open.iter().filter(is_link).any(|it| it.took_effect);
+        self.open.iter().filter(|fault| !is_link(fault)).all(is_abrupt)
+            && (is_cut || !failover.is_partition)
+    }
+
     /// Relieves the majority if a custom fault, admin action, crash point or request may disturb it.
     pub(in crate::run) fn note_disturbances(&mut self) {
         if self.has_custom_faults()
@@ -181,7 +217,8 @@ impl FaultScheduler {
     fn obligation(&self, lost: &BTreeSet<Node>, is_partition: bool) -> Option<Obligation> {
         let failovers = &self.failovers;
         // After an abandoned change, the nodes may count other members than the run does.
-        if !failovers.is_enforced || failovers.has_lasting_fault || self.counts.given_up > 0 {
+        let is_in_doubt = failovers.has_lasting_fault || self.counts.given_up > 0;
+        if !failovers.is_enforced || failovers.has_unknown_routes || is_in_doubt {
             return None;
         }
         if failovers.claims_any_minority {
@@ -190,6 +227,15 @@ impl FaultScheduler {
         // A store that moves its leader only on request may have served while these nodes followed.
         let loses_leader = self.last_leader.is_some_and(|leader| lost.contains(&leader.node));
         if loses_leader && !failovers.has_replaced_leader {
+            return None;
+        }
+        // A store with a dynamic quorum counts a node only once it has rejoined. The final step waits for that.
+        let has_rejoined =
+            |(node, has_written): (&Node, &bool)| *has_written || lost.contains(node);
+        if self.last_leader.is_none()
+            && !self.is_over
+            && !failovers.writers.iter().all(has_rejoined)
+        {
             return None;
         }
         let served_at = |is_partition: bool| {
@@ -203,23 +249,21 @@ impl FaultScheduler {
 
     /// Handles an operation that `node` has answered successfully at the time `now`.
     pub(in crate::run) fn note_service(&mut self, completion: &Completion, node: Node, now: u64) {
+        let failovers = &mut self.failovers;
+        if !completion.is_write || !self.is_live {
+            return;
+        }
+        failovers.writers.insert(node, true);
         let is_first_write = |failover: &&mut Failover| {
-            completion.is_write
-                && failover.served.is_none()
+            failover.served.is_none()
                 && completion.invoked_at >= failover.from
                 && !failover.lost.contains(&node)
         };
-        let Some(failover) = self.failovers.current.as_mut().filter(is_first_write) else { return };
+        let Some(failover) = failovers.current.as_mut().filter(is_first_write) else { return };
         failover.served = Some(now);
-        let failover = failover.clone();
-        let majority = &self.counted_members() - &failover.lost;
-        let failovers = &mut self.failovers;
         failovers.obligation = None;
         if failovers.is_healthy {
-            failovers.has_replaced_leader |= failover.has_lost_leader();
             failovers.longest_outage = failovers.longest_outage.max(failover.outage());
-            let Failover { lost, is_partition, .. } = failover;
-            failovers.precedents.insert(Precedent { lost, majority, is_partition }, now);
         }
     }
 

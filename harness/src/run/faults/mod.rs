@@ -33,8 +33,7 @@ use crate::plan::Plan;
 use crate::system::{Applied, Leader, Profile};
 use directives::Directives;
 pub(crate) use directives::{DirectiveReport, DirectiveRequest};
-use failovers::Failovers;
-pub(super) use failovers::Obligation;
+pub(super) use failovers::{Failovers, Obligation};
 use pacing::Pacing;
 pub(crate) use pacing::longest_failover;
 use quiet::QuietPeriod;
@@ -444,7 +443,7 @@ impl FaultScheduler {
     /// and clears node faults.
     pub(super) fn heal_all(&mut self, out: &mut EffectQueue) {
         self.is_over = true;
-        self.failovers.end(out);
+        self.end_failover(out);
         // The nodes of an interrupted stop are already killed, so the history must show that fault.
         let has_killed = self.stopped.has_unrecorded_kill();
         self.commands.retain(|command| has_killed && matches!(command, FaultCommand::Fire(_)));

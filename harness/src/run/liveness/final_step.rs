@@ -2,6 +2,8 @@
 //!
 //! After the [final writes](super::final_writes), one minority after another is taken away, until every
 //! node has been needed for a write. Followers go first, because an election can release a stuck one.
+//! The nodes must accept a write before the first one, and again when they are back, because a store
+//! with a dynamic quorum counts a node only once it has rejoined.
 //! None of this is recorded in the history, so it never counts as one of the run's faults.
 
 use std::collections::BTreeSet;
@@ -38,8 +40,31 @@ pub(super) struct Rounds {
     tried: Vec<BTreeSet<Node>>,
     /// Those of them without which the others have served.
     survived: Vec<BTreeSet<Node>>,
-    /// Whether the last minority is still away.
-    is_away: bool,
+    /// The nodes that accepted a write before any was taken away.
+    accepting: BTreeSet<Node>,
+    stage: Stage,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Stage {
+    #[default]
+    NotBegun,
+    /// Testing which nodes accept a write while none is away.
+    Baseline,
+    /// The last minority is away.
+    Away,
+    /// Its fault is being healed.
+    Healing,
+    /// Waiting for its nodes to accept a write.
+    Rejoining,
+}
+
+impl FinalStep {
+    /// Returns whether the step waits for writes of its own, while no node is away.
+    pub(super) fn awaits_nodes(&self) -> bool {
+        let awaits = |rounds: &Rounds| matches!(rounds.stage, Stage::Baseline | Stage::Rejoining);
+        matches!(self, FinalStep::Removing { rounds, .. } if awaits(rounds))
+    }
 }
 
 /// Returns the `members` that belong to all of the `minorities`, and so were never needed.
@@ -55,7 +80,12 @@ impl Run {
             Some(liveness) => {
                 liveness.final_step = FinalStep::Checking { recovery, is_asked: false }
             }
-            None => self.out.push(Effect::Done(recovery)),
+            None => {
+                if is_due {
+                    self.describe_rounds(&Rounds::default());
+                }
+                self.out.push(Effect::Done(recovery));
+            }
         }
     }
 
@@ -84,11 +114,8 @@ impl Run {
     pub(super) fn advance_final_step(&mut self) {
         let Some(liveness) = &mut self.liveness else { return };
         liveness.final_step = match std::mem::replace(&mut liveness.final_step, FinalStep::Over) {
-            FinalStep::Writing { recovery, .. } | FinalStep::Removing { recovery, .. }
-                if liveness.is_stopped =>
-            {
-                self.out.push(Effect::Done(recovery));
-                FinalStep::Over
+            FinalStep::Writing { recovery, .. } if liveness.is_stopped => {
+                return self.advance_rounds(recovery, Rounds::default());
             }
             FinalStep::Writing { recovery, mut writes } if liveness.writers.is_idle() => {
                 match writes.next(&mut self.out) {
@@ -112,22 +139,56 @@ impl Run {
 
     /// Brings a minority back once the others have served, and then takes the next one away.
     fn advance_rounds(&mut self, recovery: Recovery, mut rounds: Rounds) {
-        let failovers = &self.faults.failovers;
-        let is_busy = !self.faults.is_idle() || failovers.obligation.is_some();
-        if !is_busy && std::mem::take(&mut rounds.is_away) {
-            let served = failovers.current.as_ref().filter(|failover| failover.served.is_some());
-            rounds.survived.extend(served.map(|failover| failover.lost.clone()));
-            self.faults.bring_back(&mut self.out);
-        } else if !is_busy {
-            let Some(minority) = self.next_minority(&rounds) else {
-                self.describe_rounds(&rounds);
-                return self.out.push(Effect::Done(recovery));
+        while self.faults.is_idle() && self.faults.failovers.obligation.is_none() {
+            let next = self.next_minority(&rounds);
+            let (now, nodes) = (self.out.now, &self.living_members() - &self.internal);
+            let Some(liveness) = &mut self.liveness else { return };
+            let failovers = &self.faults.failovers;
+            rounds.stage = match (rounds.stage, next) {
+                (Stage::Away, _) => {
+                    let served = failovers.current.as_ref().filter(|it| it.served.is_some());
+                    rounds.survived.extend(served.map(|failover| failover.lost.clone()));
+                    self.faults.bring_back(&mut self.out);
+                    Stage::Healing
+                }
+                (_, None) => {
+                    liveness.demand = None;
+                    self.describe_rounds(&rounds);
+                    return self.out.push(Effect::Done(recovery));
+                }
+                (Stage::NotBegun, _) => {
+                    liveness.begin_demand(nodes, now, None);
+                    Stage::Baseline
+                }
+                (Stage::Healing, _) => {
+                    let returned = rounds.tried.last().map(|nodes| nodes & &rounds.accepting);
+                    // If only the leader accepts writes, it need not lead again.
+                    let awaited = returned.filter(|_| rounds.accepting.len() > 1);
+                    liveness.begin_demand(awaited.unwrap_or_default(), now, Some(failovers));
+                    Stage::Rejoining
+                }
+                (stage, Some(minority)) => {
+                    let Some(demand) = liveness.demand.take_if(|demand| demand.is_over()) else {
+                        self.send_demanded_writes();
+                        break;
+                    };
+                    if stage == Stage::Baseline {
+                        rounds.accepting = demand.accepted;
+                    }
+                    // The precedents were writes of the workload, and the store may reject ours.
+                    if rounds.accepting.is_empty() && !failovers.claims_any_minority {
+                        liveness.is_stopped = true;
+                        continue;
+                    }
+                    let nodes = self.list_nodes(&minority, "and");
+                    self.out.print_progress(|| {
+                        format!("checking that a write succeeds without {nodes}")
+                    });
+                    rounds.tried.push(minority.clone());
+                    self.faults.take_away(minority, &mut self.out);
+                    Stage::Away
+                }
             };
-            let nodes = self.list_nodes(&minority, "and");
-            self.out.print_progress(|| format!("checking that a write succeeds without {nodes}"));
-            rounds.tried.push(minority.clone());
-            rounds.is_away = true;
-            self.faults.take_away(minority, &mut self.out);
         }
         if let Some(liveness) = &mut self.liveness {
             liveness.final_step = FinalStep::Removing { recovery, rounds };
@@ -137,7 +198,8 @@ impl Run {
     /// Returns a largest minority without which the others must serve, and some node is needed for the
     /// first time. It has the leader only if there is no other.
     fn next_minority(&self, rounds: &Rounds) -> Option<BTreeSet<Node>> {
-        let liveness = self.liveness.as_ref().filter(|liveness| liveness.updates.has_template())?;
+        let liveness =
+            self.liveness.as_ref().filter(|it| !it.is_stopped && it.updates.has_template())?;
         let members = self.faults.counted_members();
         let size = members.len().saturating_sub(1) / 2;
         let untested = never_needed(&members, &rounds.tried);

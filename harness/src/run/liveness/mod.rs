@@ -5,12 +5,13 @@
 //! It applies only where the store has an [`Obligation`]. The workload's clients may be busy with the
 //! lost nodes or with a locked key, so the rule has its own [`writers`]. Only the live driver runs this.
 
+mod demand;
 mod final_step;
 mod final_writes;
 mod updates;
 mod writers;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rashomon_checker::verdict::{Finding, FindingKind};
@@ -18,14 +19,15 @@ use rashomon_nemesis::{FaultPlan, Node};
 
 use super::clients::Completion;
 use super::failover::Failover;
-use super::faults::Obligation;
-use super::{Run, fault_log, longest_failover, nanoseconds, probe};
+use super::faults::{Failovers, Obligation};
+use super::{Run, fault_log, longest_failover, nanoseconds};
 use crate::facts::at_time;
-use crate::operation::{Answer, Operation, Outcome};
+use crate::operation::Answer;
 use crate::plan::Plan;
 use crate::run_files::redaction::redact;
 use crate::system::System;
 use crate::text::figures::span;
+use demand::{Demand, MIN_ATTEMPTS};
 use final_step::FinalStep;
 use updates::{AcceptedUpdates, rejection};
 use writers::Writers;
@@ -42,10 +44,6 @@ const DEFAULT_ELECTIONS: u32 = 3;
 const OBSERVED_OUTAGES: u64 = 5;
 /// The shortest deadline in virtual time, unless the user has set a recovery timeout.
 const VIRTUAL_DEADLINE_MIN: Duration = Duration::from_secs(5);
-/// The number of writes that each node of a majority must have failed to accept.
-const MIN_ATTEMPTS: u32 = 3;
-/// Interval at which nodes that have exited on purpose are restarted, while a majority does not serve.
-const RESTART_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The state of the rule and of the final step. Times are in nanoseconds.
 #[derive(Debug)]
@@ -56,13 +54,16 @@ pub(super) struct Liveness {
     longest_failover: u64,
     /// The time that the final writes get, if the user has set one.
     recovery_timeout: Option<Duration>,
-    /// Whether no operation of the workload reads a key that the workload has not written.
-    ignores_other_keys: bool,
     has_random_faults: bool,
     /// The latest time at which a successful operation of the workload was invoked.
     last_success: u64,
+    /// The node of each client.
+    homes: Vec<Node>,
+    /// The number of the workload's writes that were meant for the majority of `demand`, and have failed.
+    failed_writes: u32,
     updates: AcceptedUpdates,
     writers: Writers,
+    /// The wait for a majority that must serve, or for nodes that the final step has brought back.
     demand: Option<Demand>,
     final_step: FinalStep,
     /// A missed deadline that the driver has not taken yet.
@@ -72,21 +73,6 @@ pub(super) struct Liveness {
     /// The time at which there is something to do, unless an input arrives before.
     pub(super) wake: u64,
     outcome: LivenessOutcome,
-}
-
-/// The wait for a majority that must serve.
-#[derive(Debug)]
-struct Demand {
-    /// The start of its failover.
-    since: u64,
-    deadline: u64,
-    /// The time at which nodes that have exited are restarted next.
-    next_restart: u64,
-    /// The number of writes that each node has failed to accept.
-    failures: BTreeMap<Node, u32>,
-    /// The nodes at which a write has failed after the deadline.
-    overdue: BTreeSet<Node>,
-    last_error: String,
 }
 
 /// What a run says about its final step, unless it has a violation.
@@ -123,9 +109,10 @@ impl Run {
             election_time: nanoseconds(system.election_time()),
             longest_failover: nanoseconds(longest_failover(system)),
             recovery_timeout,
-            ignores_other_keys: probe::write_function(plan).is_some(),
             has_random_faults: matches!(plan.faults, FaultPlan::Drawn { .. }),
             last_success: 0,
+            homes: Vec::new(),
+            failed_writes: 0,
             updates: AcceptedUpdates::new(plan.workload),
             writers: Writers::default(),
             demand: None,
@@ -143,6 +130,12 @@ impl Run {
         self.faults.failovers.claims_any_minority = claims_any_minority;
     }
 
+    /// Notes the `home` of the next client. If it has none, nobody can say whether it tries a majority.
+    pub(crate) fn on_client_created(&mut self, home: Option<Node>) {
+        self.faults.failovers.has_unknown_routes |= home.is_none();
+        self.liveness.iter_mut().for_each(|liveness| liveness.homes.extend(home));
+    }
+
     /// Takes the finding that a majority has missed its deadline, which the machine may still excuse.
     pub(crate) fn take_missed_deadline(&mut self) -> Option<Finding> {
         self.liveness.as_mut()?.finding.take()
@@ -157,17 +150,22 @@ impl Run {
         self.liveness.as_ref().is_some_and(|liveness| liveness.writers.contains(client))
     }
 
-    /// Handles the `outcome` of the pending operation of `client`, which is not a writer.
-    pub(super) fn note_outcome(&mut self, client: usize, outcome: &Outcome) {
+    /// Handles the `answer` to the pending operation of `client`, which is not a writer.
+    pub(super) fn note_answer(&mut self, client: usize, answer: &Answer) {
         let is_working = self.is_working();
         let (Some(liveness), Some(operation)) = (&mut self.liveness, self.clients.pending(client))
         else {
             return;
         };
-        liveness.updates.record(operation, outcome);
-        if is_working && rejection(outcome).is_none() {
-            let invoked_at = self.clients.completion(client).invoked_at;
+        liveness.updates.record(operation, &answer.outcome);
+        let Completion { invoked_at, is_write } = self.clients.completion(client);
+        if is_working && rejection(&answer.outcome).is_none() {
             liveness.last_success = liveness.last_success.max(invoked_at);
+        } else if let Some(failover) = &self.faults.failovers.current {
+            let mut tried = liveness.homes.get(client).into_iter().chain([&answer.node]);
+            let has_tried_majority = tried.any(|node| !failover.lost.contains(node));
+            liveness.failed_writes +=
+                u32::from(is_write && invoked_at >= failover.from && has_tried_majority);
         }
     }
 
@@ -182,14 +180,11 @@ impl Run {
         if let FinalStep::Writing { writes, .. } = &mut liveness.final_step {
             return writes.on_answer(home, error);
         }
-        if let Some(demand) = liveness.demand.as_mut().filter(|demand| invoked_at >= demand.since) {
-            *demand.failures.entry(home).or_default() += 1;
-            demand.overdue.extend(Some(home).filter(|_| now >= demand.deadline));
-            let error = error.as_deref().unwrap_or("only a lost node accepted it");
-            demand.last_error = format!("the last write at {}: {error}", self.names.name_of(home));
-        }
         if error.is_none() {
             self.faults.note_service(&Completion { invoked_at, is_write: true }, answer.node, now);
+        }
+        if let Some(demand) = liveness.demand.as_mut().filter(|demand| invoked_at >= demand.since) {
+            demand.on_answer(home, error, now);
         }
     }
 
@@ -205,55 +200,43 @@ impl Run {
     /// Sends the writes that are due to a majority that must serve, or reports its missed deadline.
     fn advance_demand(&mut self) {
         let is_working = self.is_working();
-        let Some(liveness) = &mut self.liveness else { return };
+        let Some(liveness) = self.liveness.as_mut().filter(|it| !it.final_step.awaits_nodes())
+        else {
+            return;
+        };
         let failovers = &mut self.faults.failovers;
         // A store that has shown only one key may ignore keys, and the workload would see the write.
-        let can_write = !is_working || liveness.ignores_other_keys && self.clients.key_count() > 1;
+        let can_write =
+            !is_working || liveness.updates.can_hide_writes() && self.clients.key_count() > 1;
         if liveness.is_stopped || !can_write || !liveness.updates.has_template() {
             failovers.obligation = None;
         }
-        let (Some(obligation), Some(failover)) = (failovers.obligation, &failovers.current) else {
+        let (Some(obligation), Some(failover)) = (failovers.obligation, failovers.current.clone())
+        else {
             liveness.demand = None;
             return;
         };
-        let (now, failover) = (self.out.now, failover.clone());
-        let allowed = liveness.allowed.max(OBSERVED_OUTAGES * failovers.longest_outage);
-        liveness.demand.take_if(|demand| demand.since != failover.from);
-        let demand = liveness.demand.get_or_insert_with(|| Demand {
-            since: failover.from,
-            deadline: failover.from.saturating_add(allowed),
-            next_restart: failover.from.saturating_add(liveness.election_time),
-            failures: BTreeMap::new(),
-            overdue: BTreeSet::new(),
-            last_error: String::new(),
-        });
+        if liveness.demand.as_ref().is_none_or(|demand| demand.since != failover.from) {
+            let homes = &(&self.faults.living_members() - &failover.lost) - &self.internal;
+            liveness.begin_demand(homes, failover.from, Some(&self.faults.failovers));
+        }
+        let Some(demand) = &liveness.demand else { return };
         // The workload's own writes usually suffice.
         let first_write = failover.from + if is_working { liveness.election_time } else { 0 };
-        if now < first_write {
-            liveness.wake = first_write;
-            return;
-        }
-        let homes = &(&self.faults.living_members() - &failover.lost) - &self.internal;
-        let has_failed =
-            |node: &Node| demand.overdue.contains(node) && demand.failures[node] >= MIN_ATTEMPTS;
-        if homes.is_empty() {
+        // The store may reject new keys for reasons of its own, so the workload must have failed too.
+        let is_confirmed = !is_working || liveness.failed_writes >= MIN_ATTEMPTS;
+        if !demand.accepted.is_empty() {
+            // A lost node has served the write, which proves nothing either way.
             self.faults.failovers.obligation = None;
-        } else if homes.iter().all(has_failed) {
-            self.report_missed_deadline(&failover, obligation);
+        } else if demand.is_over() {
+            if is_confirmed && demand.last_error.is_some() {
+                self.report_missed_deadline(&failover, obligation);
+            }
+            self.faults.failovers.obligation = None;
+        } else if self.out.now < first_write {
+            liveness.wake = first_write;
         } else {
-            if now >= demand.next_restart {
-                demand.next_restart = now + nanoseconds(RESTART_INTERVAL);
-                self.faults.restart_exited_nodes(&mut self.out);
-            }
-            for node in homes {
-                match liveness.writers.ready_at(node) {
-                    Some(time) if time <= now => {
-                        let update: Operation = liveness.updates.next_update(!is_working);
-                        liveness.writers.write(node, update, &mut self.clients, &mut self.out);
-                    }
-                    time => liveness.wake = liveness.wake.min(time.unwrap_or(u64::MAX)),
-                }
-            }
+            self.send_demanded_writes();
         }
     }
 
@@ -282,10 +265,12 @@ impl Run {
             if self.is_working() { "" } else { " after the final reads" },
             if failover.leader.is_some() && leader.is_none() { ", but had no leader" } else { "" },
         );
-        self.faults.failovers.obligation = None;
         let Some(liveness) = &mut self.liveness else { return };
         let mut finding = Finding::new(FindingKind::NotRecovered, message).named(MAJORITY_STALLED);
-        finding.details.extend(liveness.demand.take().map(|demand| demand.last_error));
+        if let Some((node, error)) = liveness.demand.take().and_then(|demand| demand.last_error) {
+            let node = self.names.name_of(node);
+            finding.details.push(format!("the last write at {node}: {error}"));
+        }
         finding.details.push("if the store needs more time, raise --recovery-timeout".into());
         liveness.finding = Some(finding);
         liveness.is_stopped = true;
@@ -342,7 +327,7 @@ impl Run {
         ));
     }
 
-    /// Returns whether a majority must serve, and its time is running.
+    /// Returns whether some nodes must accept a write, and their time is running.
     pub(super) fn awaits_majority(&self) -> bool {
         self.liveness.as_ref().is_some_and(|liveness| liveness.demand.is_some())
     }
@@ -354,11 +339,18 @@ impl Run {
 }
 
 impl Liveness {
+    /// Begins to wait for a write at `nodes`. With the run's `failovers`, they get the time of a majority.
+    fn begin_demand(&mut self, nodes: BTreeSet<Node>, since: u64, failovers: Option<&Failovers>) {
+        let allowed =
+            failovers.map_or(0, |seen| self.allowed.max(OBSERVED_OUTAGES * seen.longest_outage));
+        self.demand = Some(Demand::new(nodes, since, allowed, self.election_time));
+        self.failed_writes = 0;
+    }
+
     /// Gives the store more time, because the machine did not run it for `stall`.
     pub(super) fn postpone(&mut self, stall: u64) {
         if let Some(demand) = self.demand.as_mut().filter(|_| stall > 0) {
-            demand.deadline = demand.deadline.saturating_add(stall);
-            demand.overdue.clear();
+            demand.postpone(stall);
         }
         if let FinalStep::Writing { writes, .. } = &mut self.final_step {
             writes.postpone(stall);

@@ -7,7 +7,7 @@ use rustc_hash::FxHashMap;
 
 use crate::facts::is_mismatch;
 use crate::operation::{Operation, Outcome, Step, TRANSACTION};
-use crate::workload::WorkloadName;
+use crate::workload::{LOCKS, ONE_OBJECT, WorkloadName};
 
 /// Maximum number of keys that get a final write.
 const MAX_KEYS: usize = 1_000;
@@ -15,6 +15,9 @@ const MAX_KEYS: usize = 1_000;
 const FRESH_VALUE: i64 = 2_000_000_011;
 /// The number of the first key that no workload uses.
 const FRESH_KEY: i64 = 950_000_000;
+/// The models whose operations see only the keys that they name.
+const KEYED_MODELS: [&str; 7] =
+    ["register", "cas-register", "grow-only-set", "counter", "kv", "rw-register", "list-append"];
 
 /// The updates that each key has accepted during the workload. A queue has the key nil.
 #[derive(Debug)]
@@ -74,6 +77,13 @@ impl AcceptedUpdates {
 
     pub(super) fn has_template(&self) -> bool {
         self.template.is_some()
+    }
+
+    /// Returns whether no operation of the workload can see an update of another key.
+    pub(super) fn can_hide_writes(&self) -> bool {
+        let shares_state = |function: &&str| [ONE_OBJECT, LOCKS].contains(function);
+        KEYED_MODELS.contains(&self.workload.model)
+            && !self.workload.functions.iter().any(shares_state)
     }
 
     /// Returns an update with a new value, of a new key that nothing can have locked. If it
@@ -139,6 +149,17 @@ pub(super) fn rejection(outcome: &Outcome) -> Option<&str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn writes_can_hide_only_from_workloads_that_name_every_key_they_see() {
+        let hides = |name: &str| AcceptedUpdates::new(name.parse().unwrap()).can_hide_writes();
+        for name in ["register", "set", "counter", "append", "rw-register", "list-append"] {
+            assert!(hides(name), "{name}");
+        }
+        for name in ["bank", "lock", "lease", "queue", "log", "kafka", "watch", "g-set"] {
+            assert!(!hides(name), "{name}");
+        }
+    }
 
     #[test]
     fn a_key_is_written_first_if_its_last_update_was_not_served() {

@@ -24,7 +24,7 @@ struct Writer {
     client: usize,
     /// The time at which the pending write was invoked, if there is one.
     invoked_at: Option<u64>,
-    /// The earliest time for a write that repeats the last one.
+    /// The earliest time for a write that follows a rejected one.
     retry_at: u64,
 }
 
@@ -67,9 +67,9 @@ impl Writers {
         now: u64,
     ) -> Option<(Node, u64)> {
         let (node, writer) = self.by_node.iter_mut().find(|(_, writer)| writer.client == client)?;
-        writer.retry_at = now + nanoseconds(RETRY_DELAY);
-        if super::rejection(&answer.outcome).is_none() {
-            self.last_answered = Some(answer.node);
+        match super::rejection(&answer.outcome) {
+            Some(_) => writer.retry_at = now + nanoseconds(RETRY_DELAY),
+            None => self.last_answered = Some(answer.node),
         }
         Some((*node, writer.invoked_at.take()?))
     }

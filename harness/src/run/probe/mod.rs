@@ -147,7 +147,7 @@ impl ProbedNode {
 
 /// Returns the function that stores a value under a key which the workload of `plan` never reads, if it has
 /// registers or sets.
-pub(super) fn write_function(plan: &Plan) -> Option<&'static str> {
+fn write_function(plan: &Plan) -> Option<&'static str> {
     let workload = plan.workload;
     match workload.model {
         _ if workload.custom().is_some() || !workload.functions.contains(&"read") => None,

@@ -1,0 +1,95 @@
+//! The wait for some nodes to accept a write before a deadline.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use rashomon_nemesis::Node;
+
+use crate::run::{Run, nanoseconds};
+
+/// The number of writes that a node must have failed to accept, before it is given up.
+pub(super) const MIN_ATTEMPTS: u32 = 3;
+/// Interval at which nodes that have exited on purpose are restarted during the wait.
+const RESTART_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The state of that wait. Times are in nanoseconds.
+#[derive(Debug)]
+pub(super) struct Demand {
+    /// The time of its start. A write that was invoked earlier does not count.
+    pub(super) since: u64,
+    deadline: u64,
+    /// The time at which nodes that have exited are restarted next.
+    next_restart: u64,
+    /// The nodes that have not accepted a write yet.
+    pending: BTreeMap<Node, Failures>,
+    pub(super) accepted: BTreeSet<Node>,
+    /// The latest error, with the node to which that write was sent.
+    pub(super) last_error: Option<(Node, String)>,
+}
+
+/// The writes that one node has failed to accept.
+#[derive(Debug, Default)]
+struct Failures {
+    count: u32,
+    /// Whether one of them has failed after the deadline.
+    is_overdue: bool,
+}
+
+impl Demand {
+    /// Gives `nodes` the time `allowed` after `since`. Exited nodes are first restarted after `grace`.
+    pub(super) fn new(nodes: BTreeSet<Node>, since: u64, allowed: u64, grace: u64) -> Self {
+        Demand {
+            since,
+            deadline: since.saturating_add(allowed),
+            next_restart: since.saturating_add(grace),
+            pending: nodes.into_iter().map(|node| (node, Failures::default())).collect(),
+            accepted: BTreeSet::new(),
+            last_error: None,
+        }
+    }
+
+    /// Handles the completion of a write that was sent to `node`, with its `error` if it was rejected.
+    pub(super) fn on_answer(&mut self, node: Node, error: Option<String>, now: u64) {
+        let Some(failures) = self.pending.get_mut(&node) else { return };
+        if let Some(error) = error {
+            failures.count += 1;
+            failures.is_overdue = now >= self.deadline;
+            self.last_error = Some((node, error));
+        } else {
+            self.pending.remove(&node);
+            self.accepted.insert(node);
+        }
+    }
+
+    /// Returns whether each node has accepted a write, or has had its time and its attempts.
+    pub(super) fn is_over(&self) -> bool {
+        self.pending.values().all(|failures| failures.is_overdue && failures.count >= MIN_ATTEMPTS)
+    }
+
+    pub(super) fn postpone(&mut self, stall: u64) {
+        self.deadline = self.deadline.saturating_add(stall);
+        self.pending.values_mut().for_each(|failures| failures.is_overdue = false);
+    }
+}
+
+impl Run {
+    /// Sends the writes of the current demand that are due.
+    pub(super) fn send_demanded_writes(&mut self) {
+        let (now, may_reuse_key) = (self.out.now, !self.is_working());
+        let Some(liveness) = &mut self.liveness else { return };
+        let Some(demand) = &mut liveness.demand else { return };
+        if now >= demand.next_restart {
+            demand.next_restart = now + nanoseconds(RESTART_INTERVAL);
+            self.faults.restart_exited_nodes(&mut self.out);
+        }
+        for node in demand.pending.keys().copied() {
+            match liveness.writers.ready_at(node) {
+                Some(time) if time <= now => {
+                    let update = liveness.updates.next_update(may_reuse_key);
+                    liveness.writers.write(node, update, &mut self.clients, &mut self.out);
+                }
+                time => liveness.wake = liveness.wake.min(time.unwrap_or(u64::MAX)),
+            }
+        }
+    }
+}
