@@ -277,18 +277,6 @@ fn a_precedent_needs_the_same_nodes_and_a_cut_is_none_for_a_kill() {
 }
 
 #[test]
-fn a_graceful_stop_is_no_precedent() {
-    for (first, is_precedent) in [("pause n1", true), ("stop n1", false)] {
-        let schedule = format!("at 1s {first} for 1s; at 6s kill n1");
-        let test = once::<Replica<LOSES_TOLERANCE, false>>(18, &schedule);
-        match is_precedent {
-            true => drop(violation(test, &["served without n1"])),
-            false => assert!(passed(test).0.contains("no node was taken away")),
-        }
-    }
-}
-
-#[test]
 fn a_node_may_rejoin_before_the_next_is_taken_away() {
     let (results, _) = passed(once::<Replica<DYNAMIC_QUORUM, false>>(7, EACH_NODE));
     assert_eq!(results.matches("without n").count(), 2, "{results}");

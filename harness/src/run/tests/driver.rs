@@ -104,6 +104,14 @@ pub(super) trait ClusterBehaviour {
         None
     }
 
+    /// Configures the run before it begins.
+    fn prepare(&self, _run: &mut Run, _plan: &Plan) {}
+
+    /// Returns whether a shutdown or node fault takes effect when it is injected.
+    fn takes_effect(&self) -> bool {
+        true
+    }
+
     /// Returns the latency of an action or a status query.
     fn action_latency(&mut self) -> u64 {
         MS
@@ -122,6 +130,8 @@ pub(super) struct RecordedTestRun {
     pub(super) counts: Vec<(&'static str, u64)>,
     pub(super) invoked: Vec<usize>,
     pub(super) recovery: Recovery,
+    /// The message of a healthy majority's missed deadline.
+    pub(super) missed_deadline: Option<String>,
     /// The run's end time.
     pub(super) over: u64,
 }
@@ -194,6 +204,7 @@ pub(super) fn drive_until(
         // Shorter than the time for which a request is retried.
         run.set_recovery_timeout(Duration::from_secs(2));
     }
+    behaviour.prepare(&mut run, plan);
     let mut driver = TestDriver {
         clients: (0..run.clients()).map(|number| FakeClient::new(plan, number, &run)).collect(),
         plan,
@@ -261,6 +272,12 @@ impl TestDriver<'_> {
         self.run.step(self.now, input);
         if self.now >= self.behaviour.gives_up_at() {
             self.run.stop_waiting_for_recovery(self.now);
+        }
+        if self.run.take_history_query() {
+            self.run.on_history_checked(self.now, false);
+        }
+        if let Some(finding) = self.run.take_missed_deadline() {
+            self.recorded.missed_deadline = Some(finding.message);
         }
         if self.run.take_survivor_query().is_some() {
             self.run.on_survivors(self.now, self.behaviour.survivors(self.now));
@@ -431,7 +448,7 @@ impl TestDriver<'_> {
         let ended = |fault: &u64| Ended { fault: *fault, took_effect: true, observed: "".into() };
         let ended = ends.iter().map(ended).collect();
         self.reply_after_latency(Input::Applied(Applied {
-            took_effect: true,
+            took_effect: self.behaviour.takes_effect(),
             observed: String::new(),
             ended,
             lost,
@@ -449,6 +466,7 @@ impl RecordedTestRun {
             counts: Vec::new(),
             invoked: Vec::new(),
             recovery: Recovery { took_ms: None, missing: None },
+            missed_deadline: None,
             over: 0,
         }
     }

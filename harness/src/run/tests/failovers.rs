@@ -13,7 +13,7 @@ use driver::Completion;
 
 /// The description of a store, with the election time that its user has declared.
 #[derive(Clone, Copy)]
-struct Store(Option<Duration>);
+pub(super) struct Store(pub(super) Option<Duration>);
 
 impl System for Store {
     fn name(&self) -> String {

@@ -1,0 +1,89 @@
+//! Tests when a healthy majority must serve, with faults and clients that the suite's stores lack.
+
+use rashomon_nemesis::Action;
+
+use super::failovers::Store;
+use super::*;
+use driver::{Completion, drive_until};
+
+/// A cluster whose leader n1 needs all nodes from 3 s on.
+#[derive(Default)]
+struct Brittle {
+    is_degraded: bool,
+    clients_choose_nodes: bool,
+    has_futile_faults: bool,
+}
+
+impl ClusterBehaviour for Brittle {
+    fn perform(&mut self, now: u64, _: usize, _: &Operation) -> Completion {
+        match self.is_degraded && now > 3_000 * MS {
+            true => Completion::Failed(MS),
+            false => Completion::Done(MS),
+        }
+    }
+
+    fn on_action(&mut self, _: u64, action: &Action) {
+        if !action.is_empty() {
+            self.is_degraded = action.fault().is_injection();
+        }
+    }
+
+    fn takes_effect(&self) -> bool {
+        !self.has_futile_faults
+    }
+
+    fn is_live(&mut self) -> bool {
+        true
+    }
+
+    fn prepare(&self, run: &mut Run, plan: &Plan) {
+        let second = Duration::from_secs(1);
+        run.enable_final_step(plan, &Store(Some(second / 10)), Some(second), second);
+        run.require_healthy_majority(false);
+        for node in Node::first(3) {
+            run.on_client_created(Some(node).filter(|_| !self.clients_choose_nodes));
+        }
+    }
+}
+
+/// Returns a plan in which the faults `first` come before 3 s, and n3 is lost for good at 4 s.
+fn losing_n3_after(first: &str) -> Plan {
+    Plan { time_limit_s: 8.0, ..plan(&format!("{first}; at 4s kill n3")) }
+}
+
+#[test]
+fn a_precedent_is_an_abrupt_loss_in_the_same_configuration() {
+    for (first, is_precedent) in [
+        ("at 1s kill n3 for 1s", true),
+        ("at 1s pause n3 for 1s", true),
+        ("at 0.5s admin for-1 on n1; at 1s kill n3 for 1s", true),
+        ("at 1s kill n3 for 1s; at 2.5s admin for-1 on n1", false),
+        ("at 1s stop n3 for 1s", false),
+    ] {
+        let run = drive(&losing_n3_after(first), &profile(), &mut Brittle::default());
+        assert_eq!(run.missed_deadline.is_some(), is_precedent, "{first}");
+    }
+}
+
+#[test]
+fn faults_without_effect_and_clients_without_a_node_prove_nothing() {
+    for mut cluster in [
+        Brittle { has_futile_faults: true, ..Brittle::default() },
+        Brittle { clients_choose_nodes: true, ..Brittle::default() },
+    ] {
+        let run = drive(&losing_n3_after("at 1s pause n3 for 1s"), &profile(), &mut cluster);
+        assert_eq!(run.missed_deadline, None);
+    }
+}
+
+#[test]
+fn the_final_step_leaves_no_node_away_however_it_ends() {
+    let plan = Plan { time_limit_s: 4.0, ..plan("at 1s kill n3 for 1s") };
+    let whole = drive(&plan, &profile(), &mut Brittle::default());
+    assert!(whole.missed_deadline.unwrap().contains("after the final reads"));
+    for stop in (4_000 * MS..whole.over + 50 * MS).step_by(20_000_000) {
+        let mut cluster = Brittle::default();
+        drive_until(stop, &plan, &profile(), &mut cluster);
+        assert!(!cluster.is_degraded, "stopped at {stop}");
+    }
+}
