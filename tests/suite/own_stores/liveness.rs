@@ -34,6 +34,8 @@ const DYNAMIC_QUORUM: u8 = 10;
 const FIXED_KEYS: u8 = 11;
 /// Only the values of the workload fit.
 const SMALL_VALUES: u8 = 12;
+/// From 7 s on, the store is full.
+const FILLS_UP: u8 = 13;
 
 /// The number of operations after which each node of the one `DYNAMIC_QUORUM` cluster has rejoined.
 static REJOINING: Mutex<BTreeMap<Node, u32>> = Mutex::new(BTreeMap::new());
@@ -95,6 +97,7 @@ impl<const FLAW: u8, const CLAIMS: bool> Replica<FLAW, CLAIMS> {
                 rejoining.len() > 1 || rejoining.contains_key(&self.setup.node)
             }
             _ if operation.is_read() => false,
+            FILLS_UP => self.started.elapsed() > Duration::from_secs(7) || self.is_restart,
             FIXED_KEYS => operation.key_name().starts_with("x95000"),
             SMALL_VALUES => operation.value.as_int().is_some_and(|value| value > 1_000_000_000),
             WRITES_TO_ALL => !is_complete,
@@ -286,7 +289,9 @@ fn a_node_may_rejoin_before_the_next_is_taken_away() {
 
 #[test]
 fn a_store_that_rejects_only_the_rule_s_own_writes_is_not_accused() {
-    let (results, _) = passed(once::<Replica<SMALL_VALUES, false>>(7, EACH_NODE));
+    let (results, _) = passed(once::<Replica<SMALL_VALUES, true>>(7, EACH_NODE));
+    assert_eq!(results.matches("without n").count(), 2, "{results}");
+    let (results, _) = passed(once::<Replica<FILLS_UP, false>>(7, EACH_NODE));
     assert!(results.contains("no node was taken away"), "{results}");
     // The only client talks to n1, so the majority gets no write of the workload.
     let test = once::<Replica<FIXED_KEYS, true>>(24, "at 10s cut n1 | rest for 12s");

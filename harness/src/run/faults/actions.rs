@@ -55,7 +55,7 @@ impl FaultScheduler {
     ) {
         if !action.is_empty() {
             self.end_failover(out);
-            self.failovers.on_heal();
+            self.failovers.on_heal(&action);
         }
         if let Action::Restart(nodes) = &action {
             self.cluster.down.retain(|node| !nodes.contains(node));

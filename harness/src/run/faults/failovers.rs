@@ -56,7 +56,9 @@ pub(in crate::run) struct Failovers {
     /// Whether some client chooses its nodes itself, so that it may never try the majority.
     pub(in crate::run) has_unknown_routes: bool,
     /// The nodes that have acknowledged a write, each with whether it has done so since the latest heal.
-    writers: BTreeMap<Node, bool>,
+    has_written: BTreeMap<Node, bool>,
+    /// The nodes that are down after a graceful stop, in which they could hand over their duties.
+    stopped: BTreeSet<Node>,
     /// The latest time of each precedent.
     precedents: BTreeMap<Precedent, u64>,
     /// Whether a majority has served after the loss of a known leader.
@@ -71,6 +73,9 @@ pub(in crate::run) struct Failovers {
 
 impl Failovers {
     pub(super) fn on_injected(&mut self, action: &Action) {
+        if let Action::Shutdown(Shutdown::Stop, nodes) = action {
+            self.stopped.extend(nodes);
+        }
         self.has_lasting_fault |= match action {
             Action::Node(fault, _) => !matches!(fault, NodeFault::Pause | NodeFault::Throttle(_)),
             action => matches!(action, Action::File(..)),
@@ -95,8 +100,11 @@ impl Failovers {
         }
     }
 
-    pub(super) fn on_heal(&mut self) {
-        self.writers.values_mut().for_each(|has_written| *has_written = false);
+    pub(super) fn on_heal(&mut self, action: &Action) {
+        self.has_written.values_mut().for_each(|has_written| *has_written = false);
+        if let Action::Restart(nodes) = action {
+            self.stopped.retain(|node| !nodes.contains(node));
+        }
     }
 
     /// Forgets the precedents, because an admin action may have changed which nodes the store needs.
@@ -190,15 +198,12 @@ impl FaultScheduler {
     }
 
     /// Returns whether the open faults have really taken out the nodes of `failover`, and without notice.
-    /// A node that stops gracefully can hand over its duties.
     fn was_loss_abrupt(&self, failover: &Failover) -> bool {
-        let is_link = |fault: &&OpenFault| matches!(fault.action, Action::Link(..));
-        let is_abrupt = |fault: &OpenFault| {
-            fault.took_effect && !matches!(fault.action, Action::Shutdown(Shutdown::Stop, _))
-        };
+        let is_link = |fault: &OpenFault| matches!(fault.action, Action::Link(..));
         // The final step's cuts are too short for a poll, but their kind has taken effect before.
-        let is_cut = self.is_over || self.open.iter().filter(is_link).any(|it| it.took_effect);
-        self.open.iter().filter(|fault| !is_link(fault)).all(is_abrupt)
+        let is_cut = self.is_over || self.open.iter().any(|it| is_link(it) && it.took_effect);
+        self.failovers.stopped.is_disjoint(&failover.lost)
+            && self.open.iter().all(|fault| is_link(fault) || fault.took_effect)
             && (is_cut || !failover.is_partition)
     }
 
@@ -234,7 +239,7 @@ impl FaultScheduler {
             |(node, has_written): (&Node, &bool)| *has_written || lost.contains(node);
         if self.last_leader.is_none()
             && !self.is_over
-            && !failovers.writers.iter().all(has_rejoined)
+            && !failovers.has_written.iter().all(has_rejoined)
         {
             return None;
         }
@@ -253,7 +258,7 @@ impl FaultScheduler {
         if !completion.is_write || !self.is_live {
             return;
         }
-        failovers.writers.insert(node, true);
+        failovers.has_written.insert(node, true);
         let is_first_write = |failover: &&mut Failover| {
             failover.served.is_none()
                 && completion.invoked_at >= failover.from

@@ -442,8 +442,8 @@ impl FaultScheduler {
     /// Stops injecting faults and heals all active ones: restores links, restarts stopped nodes,
     /// and clears node faults.
     pub(super) fn heal_all(&mut self, out: &mut EffectQueue) {
-        self.is_over = true;
         self.end_failover(out);
+        self.is_over = true;
         // The nodes of an interrupted stop are already killed, so the history must show that fault.
         let has_killed = self.stopped.has_unrecorded_kill();
         self.commands.retain(|command| has_killed && matches!(command, FaultCommand::Fire(_)));

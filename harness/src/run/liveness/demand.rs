@@ -66,6 +66,11 @@ impl Demand {
         self.pending.values().all(|failures| failures.is_overdue && failures.count >= MIN_ATTEMPTS)
     }
 
+    /// Leaves the remaining nodes only their attempts.
+    pub(super) fn shorten(&mut self, now: u64) {
+        self.deadline = self.deadline.min(now);
+    }
+
     pub(super) fn postpone(&mut self, stall: u64) {
         self.deadline = self.deadline.saturating_add(stall);
         self.pending.values_mut().for_each(|failures| failures.is_overdue = false);
@@ -75,7 +80,7 @@ impl Demand {
 impl Run {
     /// Sends the writes of the current demand that are due.
     pub(super) fn send_demanded_writes(&mut self) {
-        let (now, may_reuse_key) = (self.out.now, !self.is_working());
+        let (now, may_reuse) = (self.out.now, !self.is_working());
         let Some(liveness) = &mut self.liveness else { return };
         let Some(demand) = &mut liveness.demand else { return };
         if now >= demand.next_restart {
@@ -85,7 +90,7 @@ impl Run {
         for node in demand.pending.keys().copied() {
             match liveness.writers.ready_at(node) {
                 Some(time) if time <= now => {
-                    let update = liveness.updates.next_update(may_reuse_key);
+                    let update = liveness.updates.next_update(may_reuse);
                     liveness.writers.write(node, update, &mut self.clients, &mut self.out);
                 }
                 time => liveness.wake = liveness.wake.min(time.unwrap_or(u64::MAX)),

@@ -2,8 +2,8 @@
 //!
 //! After the [final writes](super::final_writes), one minority after another is taken away, until every
 //! node has been needed for a write. Followers go first, because an election can release a stuck one.
-//! The nodes must accept a write before the first one, and again when they are back, because a store
-//! with a dynamic quorum counts a node only once it has rejoined.
+//! Before that, a baseline shows which nodes accept the step's writes at all. Nodes that are back get
+//! time to rejoin, because a store with a dynamic quorum does not count them until then.
 //! None of this is recorded in the history, so it never counts as one of the run's faults.
 
 use std::collections::BTreeSet;
@@ -12,6 +12,9 @@ use rashomon_nemesis::Node;
 
 use super::final_writes::{FinalWrites, NextWrite};
 use crate::run::{Effect, Recovery, Run};
+
+/// The time that a node gets to rejoin unobserved, as a multiple of the time that its exclusion took.
+const REJOIN_FACTOR: u64 = 2;
 
 #[derive(Debug)]
 pub(super) enum FinalStep {
@@ -42,6 +45,8 @@ pub(super) struct Rounds {
     survived: Vec<BTreeSet<Node>>,
     /// The nodes that accepted a write before any was taken away.
     accepting: BTreeSet<Node>,
+    /// The time that the others took to serve without the last minority, unless they elected a leader.
+    exclusion_time: u64,
     stage: Stage,
 }
 
@@ -57,6 +62,7 @@ enum Stage {
     Healing,
     /// Waiting for its nodes to accept a write.
     Rejoining,
+    Over,
 }
 
 impl FinalStep {
@@ -139,60 +145,83 @@ impl Run {
 
     /// Brings a minority back once the others have served, and then takes the next one away.
     fn advance_rounds(&mut self, recovery: Recovery, mut rounds: Rounds) {
-        while self.faults.is_idle() && self.faults.failovers.obligation.is_none() {
-            let next = self.next_minority(&rounds);
-            let (now, nodes) = (self.out.now, &self.living_members() - &self.internal);
-            let Some(liveness) = &mut self.liveness else { return };
-            let failovers = &self.faults.failovers;
-            rounds.stage = match (rounds.stage, next) {
-                (Stage::Away, _) => {
-                    let served = failovers.current.as_ref().filter(|it| it.served.is_some());
-                    rounds.survived.extend(served.map(|failover| failover.lost.clone()));
-                    self.faults.bring_back(&mut self.out);
-                    Stage::Healing
-                }
-                (_, None) => {
-                    liveness.demand = None;
-                    self.describe_rounds(&rounds);
-                    return self.out.push(Effect::Done(recovery));
-                }
-                (Stage::NotBegun, _) => {
-                    liveness.begin_demand(nodes, now, None);
-                    Stage::Baseline
-                }
-                (Stage::Healing, _) => {
-                    let returned = rounds.tried.last().map(|nodes| nodes & &rounds.accepting);
-                    // If only the leader accepts writes, it need not lead again.
-                    let awaited = returned.filter(|_| rounds.accepting.len() > 1);
-                    liveness.begin_demand(awaited.unwrap_or_default(), now, Some(failovers));
-                    Stage::Rejoining
-                }
-                (stage, Some(minority)) => {
-                    let Some(demand) = liveness.demand.take_if(|demand| demand.is_over()) else {
-                        self.send_demanded_writes();
-                        break;
-                    };
-                    if stage == Stage::Baseline {
-                        rounds.accepting = demand.accepted;
-                    }
-                    // The precedents were writes of the workload, and the store may reject ours.
-                    if rounds.accepting.is_empty() && !failovers.claims_any_minority {
-                        liveness.is_stopped = true;
-                        continue;
-                    }
-                    let nodes = self.list_nodes(&minority, "and");
-                    self.out.print_progress(|| {
-                        format!("checking that a write succeeds without {nodes}")
-                    });
-                    rounds.tried.push(minority.clone());
-                    self.faults.take_away(minority, &mut self.out);
-                    Stage::Away
-                }
-            };
+        let is_ready =
+            |run: &Run| run.faults.is_idle() && run.faults.failovers.obligation.is_none();
+        while rounds.stage != Stage::Over && is_ready(self) {
+            let Some(stage) = self.begin_next_stage(&mut rounds) else { break };
+            rounds.stage = stage;
         }
-        if let Some(liveness) = &mut self.liveness {
+        let Some(liveness) = &mut self.liveness else { return };
+        if rounds.stage == Stage::Over || self.out.now >= liveness.end_by {
+            liveness.demand = None;
+            self.describe_rounds(&rounds);
+            self.out.push(Effect::Done(recovery));
+        } else {
+            liveness.wake = liveness.wake.min(liveness.end_by);
             liveness.final_step = FinalStep::Removing { recovery, rounds };
         }
+    }
+
+    /// Begins the stage that follows that of `rounds`. Returns `None` if the current one must go on.
+    fn begin_next_stage(&mut self, rounds: &mut Rounds) -> Option<Stage> {
+        if rounds.stage == Stage::Away {
+            let current = self.faults.failovers.current.as_ref();
+            if let Some(failover) = current.filter(|failover| failover.served.is_some()) {
+                rounds.survived.push(failover.lost.clone());
+                rounds.exclusion_time =
+                    if failover.has_lost_leader() { 0 } else { failover.outage() };
+            }
+            self.faults.bring_back(&mut self.out);
+            return Some(Stage::Healing);
+        }
+        let Some(minority) = self.next_minority(rounds) else { return Some(Stage::Over) };
+        let (now, nodes) = (self.out.now, &self.living_members() - &self.internal);
+        let (liveness, failovers) = (self.liveness.as_mut()?, &self.faults.failovers);
+        let returned = rounds.tried.last().cloned().unwrap_or_default();
+        match rounds.stage {
+            Stage::NotBegun => {
+                liveness.begin_demand(nodes, now, liveness.election_time);
+                return Some(Stage::Baseline);
+            }
+            Stage::Healing => {
+                // If only the leader accepts writes, it need not lead again.
+                let awaited = (rounds.accepting.len() > 1).then(|| &returned & &rounds.accepting);
+                let allowed = liveness.allowed_time(failovers);
+                liveness.begin_demand(awaited.unwrap_or_default(), now, allowed);
+                return Some(Stage::Rejoining);
+            }
+            _ => {}
+        }
+        let demand = liveness.demand.as_mut()?;
+        if rounds.stage == Stage::Baseline && !demand.accepted.is_empty() {
+            rounds.accepting.clone_from(&demand.accepted);
+            // The other nodes may be followers that never accept a write.
+            demand.shorten(now);
+        }
+        if !demand.is_over() {
+            self.send_demanded_writes();
+            return None;
+        }
+        if !failovers.claims_any_minority {
+            // The precedents were writes of the workload, and the store may reject ours.
+            if rounds.accepting.is_empty() {
+                return Some(Stage::Over);
+            }
+            // A redirected write does not show that a node has rejoined.
+            let has_answered =
+                liveness.writers.last_answered.is_some_and(|it| returned.contains(&it));
+            let rejoined = demand.since + REJOIN_FACTOR * rounds.exclusion_time;
+            if !has_answered && now < rejoined {
+                liveness.wake = rejoined;
+                return None;
+            }
+        }
+        liveness.demand = None;
+        let nodes = self.list_nodes(&minority, "and");
+        self.out.print_progress(|| format!("checking that a write succeeds without {nodes}"));
+        rounds.tried.push(minority.clone());
+        self.faults.take_away(minority, &mut self.out);
+        Some(Stage::Away)
     }
 
     /// Returns a largest minority without which the others must serve, and some node is needed for the

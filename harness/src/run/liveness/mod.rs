@@ -44,6 +44,8 @@ const DEFAULT_ELECTIONS: u32 = 3;
 const OBSERVED_OUTAGES: u64 = 5;
 /// The shortest deadline in virtual time, unless the user has set a recovery timeout.
 const VIRTUAL_DEADLINE_MIN: Duration = Duration::from_secs(5);
+/// The time for which a stopped run waits for a minority to come back. The driver's own limit is longer.
+const STOP_DELAY: Duration = Duration::from_secs(2);
 
 /// The state of the rule and of the final step. Times are in nanoseconds.
 #[derive(Debug)]
@@ -70,6 +72,8 @@ pub(super) struct Liveness {
     finding: Option<Finding>,
     /// Whether the run was stopped or a deadline was missed, so that nothing more is tested.
     is_stopped: bool,
+    /// The time at which a stopped run ends, even if a minority is not back yet.
+    end_by: u64,
     /// The time at which there is something to do, unless an input arrives before.
     pub(super) wake: u64,
     outcome: LivenessOutcome,
@@ -119,6 +123,7 @@ impl Run {
             final_step: FinalStep::NotBegun,
             finding: None,
             is_stopped: false,
+            end_by: u64::MAX,
             wake: u64::MAX,
             outcome: LivenessOutcome::default(),
         }));
@@ -218,7 +223,8 @@ impl Run {
         };
         if liveness.demand.as_ref().is_none_or(|demand| demand.since != failover.from) {
             let homes = &(&self.faults.living_members() - &failover.lost) - &self.internal;
-            liveness.begin_demand(homes, failover.from, Some(&self.faults.failovers));
+            let allowed = liveness.allowed_time(&self.faults.failovers);
+            liveness.begin_demand(homes, failover.from, allowed);
         }
         let Some(demand) = &liveness.demand else { return };
         // The workload's own writes usually suffice.
@@ -334,15 +340,21 @@ impl Run {
 
     /// Ends the rule's demands and the final step, because the run is being stopped.
     pub(super) fn stop_liveness(&mut self) {
-        self.liveness.iter_mut().for_each(|liveness| liveness.is_stopped = true);
+        if let Some(liveness) = &mut self.liveness {
+            liveness.is_stopped = true;
+            liveness.end_by = liveness.end_by.min(self.out.now + nanoseconds(STOP_DELAY));
+        }
     }
 }
 
 impl Liveness {
-    /// Begins to wait for a write at `nodes`. With the run's `failovers`, they get the time of a majority.
-    fn begin_demand(&mut self, nodes: BTreeSet<Node>, since: u64, failovers: Option<&Failovers>) {
-        let allowed =
-            failovers.map_or(0, |seen| self.allowed.max(OBSERVED_OUTAGES * seen.longest_outage));
+    /// Returns the time that a majority gets after these `failovers`.
+    fn allowed_time(&self, failovers: &Failovers) -> u64 {
+        self.allowed.max(OBSERVED_OUTAGES * failovers.longest_outage)
+    }
+
+    /// Begins to wait for a write at `nodes`, for the time `allowed` after `since`.
+    fn begin_demand(&mut self, nodes: BTreeSet<Node>, since: u64, allowed: u64) {
         self.demand = Some(Demand::new(nodes, since, allowed, self.election_time));
         self.failed_writes = 0;
     }

@@ -13,6 +13,8 @@ use crate::workload::{LOCKS, ONE_OBJECT, WorkloadName};
 const MAX_KEYS: usize = 1_000;
 /// The first value of such an update. No workload uses it, so a store that rejects duplicates accepts it.
 const FRESH_VALUE: i64 = 2_000_000_011;
+/// A value that fits into any store.
+const SMALL_VALUE: i64 = 1;
 /// The number of the first key that no workload uses.
 const FRESH_KEY: i64 = 950_000_000;
 /// The models whose operations see only the keys that they name.
@@ -86,20 +88,24 @@ impl AcceptedUpdates {
             && !self.workload.functions.iter().any(shares_state)
     }
 
-    /// Returns an update with a new value, of a new key that nothing can have locked. If it
-    /// `may_reuse_key`, every other one has a key of the workload, in case the store has no others.
+    /// Returns an update with a new value, of a new key that nothing can have locked. If it `may_reuse`
+    /// them, some have a key of the workload and some also a small value, in case the store has no others.
     ///
     /// # Panics
     /// Unless there [is a template](Self::has_template).
-    pub(super) fn next_update(&mut self, may_reuse_key: bool) -> Operation {
+    pub(super) fn next_update(&mut self, may_reuse: bool) -> Operation {
         self.derived += 1;
+        // Unlike a regular pattern, this gives each of several writers every kind of update.
+        let (reuses_key, value) = match self.derived.count_ones() % 3 {
+            0 if may_reuse => (true, SMALL_VALUE),
+            kind => (may_reuse && kind == 1, FRESH_VALUE + self.derived),
+        };
         let template = self.template.as_ref().expect("the caller has checked for a template");
-        let mut updates = repeatable_updates(self.workload, template, FRESH_VALUE + self.derived);
+        let mut updates = repeatable_updates(self.workload, template, value);
         let (key, update) = updates.pop().expect("a template is repeatable");
         let number = FRESH_KEY + self.derived;
         let key = match key {
-            // Unlike a regular pattern, this gives each of several writers both kinds of key.
-            _ if may_reuse_key && self.derived.count_ones() % 2 == 1 => return update,
+            _ if reuses_key => return update,
             Value::Nil => return update,
             Value::Int(_) => Value::Int(number),
             _ => Value::text(format!("x{number}")),

@@ -104,6 +104,11 @@ pub(super) trait ClusterBehaviour {
         None
     }
 
+    /// Returns the node that answers a client of `home`.
+    fn responder(&self, home: Node) -> Node {
+        home
+    }
+
     /// Configures the run before it begins.
     fn prepare(&self, _run: &mut Run, _plan: &Plan) {}
 
@@ -413,7 +418,8 @@ impl TestDriver<'_> {
         if let Outcome::Ok(value) = &mut outcome {
             *value = self.nodes.perform(&operation);
         }
-        let (mut answer, name) = (Answer { outcome, node: client.node }, client.name());
+        let (mut answer, name) =
+            (Answer { outcome, node: self.behaviour.responder(client.node) }, client.name());
         let entry = client.worker.ends(&operation, &mut answer, name);
         self.record(entry);
         self.deliver_input(Input::Ended { client: number, answer });

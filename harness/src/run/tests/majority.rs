@@ -59,6 +59,8 @@ fn a_precedent_is_an_abrupt_loss_in_the_same_configuration() {
         ("at 0.5s admin for-1 on n1; at 1s kill n3 for 1s", true),
         ("at 1s kill n3 for 1s; at 2.5s admin for-1 on n1", false),
         ("at 1s stop n3 for 1s", false),
+        ("at 1s stop n2,n3; at 1.5s restart n2; at 2s restart n3", false),
+        ("at 0.5s stop n3 for 0.2s; at 1s kill n3 for 1s", true),
     ] {
         let run = drive(&losing_n3_after(first), &profile(), &mut Brittle::default());
         assert_eq!(run.missed_deadline.is_some(), is_precedent, "{first}");
@@ -86,4 +88,46 @@ fn the_final_step_leaves_no_node_away_however_it_ends() {
         drive_until(stop, &plan, &profile(), &mut cluster);
         assert!(!cluster.is_degraded, "stopped at {stop}");
     }
+}
+
+/// A cluster with the leader n1 that takes 200 ms to exclude a lost follower, and 300 ms to readmit it.
+/// If it loses another node before that, it serves nothing until all are back.
+#[derive(Default)]
+struct DynamicQuorum {
+    serves_from: u64,
+    readmits_at: u64,
+}
+
+impl ClusterBehaviour for DynamicQuorum {
+    fn perform(&mut self, now: u64, _: usize, _: &Operation) -> Completion {
+        if now < self.serves_from { Completion::Failed(MS) } else { Completion::Done(MS) }
+    }
+
+    fn responder(&self, _: Node) -> Node {
+        Node(1)
+    }
+
+    fn on_action(&mut self, now: u64, action: &Action) {
+        if action.fault().is_injection() {
+            self.serves_from = if now < self.readmits_at { u64::MAX } else { now + 200 * MS };
+        } else if !action.is_empty() && std::mem::take(&mut self.serves_from) > 0 {
+            self.readmits_at = now + 300 * MS;
+        }
+    }
+
+    fn is_live(&mut self) -> bool {
+        true
+    }
+
+    fn prepare(&self, run: &mut Run, plan: &Plan) {
+        Brittle::default().prepare(run, plan);
+    }
+}
+
+#[test]
+fn a_follower_that_redirects_gets_time_to_rejoin() {
+    let plan = Plan { time_limit_s: 5.0, ..plan("at 1s kill n2 for 1s; at 3s kill n3 for 1s") };
+    let run = drive(&plan, &profile(), &mut DynamicQuorum::default());
+    assert_eq!(run.missed_deadline, None);
+    assert_eq!(run.messages.iter().filter(|it| it.contains("succeeds without")).count(), 2);
 }
