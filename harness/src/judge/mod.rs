@@ -53,7 +53,7 @@ pub use coverage::{coverage, functions};
 pub(crate) use failover::missed_failover;
 pub use long_runs::Digest;
 #[doc(hidden)]
-pub use violation::{FIRST_START, TERM_WENT_BACK};
+pub use violation::{FIRST_START, MAJORITY_STALLED, TERM_WENT_BACK};
 
 #[doc(hidden)]
 pub use crate::deprecated::renamed::judge::*;

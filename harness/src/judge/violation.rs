@@ -32,6 +32,8 @@ pub(crate) mod symptoms {
 
 /// The name of the finding that a cluster did not start after a crash during its first start.
 pub const FIRST_START: &str = "first-start";
+/// The name of the finding that a healthy majority accepted no write.
+pub const MAJORITY_STALLED: &str = "majority-stalled";
 /// The name of the finding that a leader's term is lower than an earlier one.
 pub const TERM_WENT_BACK: &str = "term-went-back";
 
@@ -327,7 +329,9 @@ impl Violation {
                 symptoms::STALE_READ
             }
             FindingKind::Crash | FindingKind::LogPattern => symptoms::CRASH,
-            _ if self.severity == Severity::Outage => symptoms::NOT_RECOVERED,
+            _ if self.severity == Severity::Outage && cause != MAJORITY_STALLED => {
+                symptoms::NOT_RECOVERED
+            }
             _ if self.is_about_property() => cause,
             // `write skew (G2-item)` is named by the part in parentheses.
             _ => cause.rsplit_once('(').map_or(&**cause, |(_, code)| code.trim_end_matches(')')),

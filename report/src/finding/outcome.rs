@@ -5,6 +5,7 @@ use rashomon_harness::campaign::Signature;
 use rashomon_harness::commands::names_property;
 use rashomon_harness::figures::many;
 use rashomon_harness::hunt::SuspectedBug;
+use rashomon_harness::judge::MAJORITY_STALLED;
 use rashomon_harness::results::Results;
 
 use super::Example;
@@ -117,6 +118,10 @@ fn detection(violation: &verdict::Finding) -> Option<&'static str> {
             "The test detected this by comparing the states that the replicas reported at the same \
              log position.",
         ),
+        (_, Some(MAJORITY_STALLED)) => Some(
+            "The test detected this by sending writes to each node of a majority that was running and \
+             fully connected, while the other nodes were down or cut off.",
+        ),
         (FindingKind::NotRecovered, _) => Some(
             "The test detected this by querying each node's status and data after the clients had \
              stopped and any faults were healed. The problem may have begun much earlier.",
@@ -195,6 +200,9 @@ fn expectation(page: &Page, Signature { guarantee, cause }: &Signature) -> Strin
         }
         _ if cause == REPLICAS_DIFFER => {
             "Replicas that have applied the same log have the same state.".into()
+        }
+        _ if cause == MAJORITY_STALLED => {
+            "A majority that is running and fully connected accepts writes.".into()
         }
         Some(FindingKind::Crash) => {
             "A node keeps running unless the test stops it, and can start again afterwards.".into()

@@ -19,6 +19,7 @@ use rashomon_harness::commands::SELF_CHECKED;
 use rashomon_harness::facts::{Note, NoteKind};
 use rashomon_harness::figures::{count, instant, many, span};
 use rashomon_harness::guarantees::{LINEARIZABLE, OrderConstraint, Row, Status};
+use rashomon_harness::judge::MAJORITY_STALLED;
 use rashomon_harness::results::{Coverage, FunctionSummary, OperationLine, Results};
 use rashomon_harness::run::fault_log::FaultSpan;
 
@@ -84,6 +85,9 @@ pub(super) fn render_statistics(page: &Page<'_>) -> String {
 
 fn recovery_statistic(results: &Results) -> (String, String) {
     match (results.recovery.took_ms, &results.recovery.missing) {
+        _ if results.findings().iter().any(|it| it.name.as_deref() == Some(MAJORITY_STALLED)) => {
+            ("not recovered".to_owned(), "a healthy majority accepted no write".to_owned())
+        }
         (Some(ms), _) => ("recovered".to_owned(), format!("in {:.1} s", ms as f64 / 1e3)),
         (None, Some(missing)) => ("not recovered".to_owned(), missing.lines().take(1).collect()),
         (None, None) => {

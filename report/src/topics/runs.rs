@@ -58,7 +58,8 @@ pub(super) const TOPICS: &[Topic] = topics! {
          as a failed assertion. The verdict is VIOLATION."
     "not-recovered":
         "A problem: after all faults were healed, a node did not serve requests, or the nodes did \
-         not agree, within the recovery timeout (--recovery-timeout). The verdict is VIOLATION."
+         not agree, within the recovery timeout (--recovery-timeout); or a healthy majority accepted \
+         no write. The verdict is VIOLATION."
     "run-failed":
         "A problem: the test itself failed part-way, for example because a fault command failed or \
          the history could not be written. The recorded operations are still checked. Unless they \

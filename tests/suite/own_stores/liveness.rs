@@ -210,10 +210,26 @@ fn a_stuck_replica_is_found_and_named_with_a_claim_or_a_precedent() {
 }
 
 #[test]
+fn a_stalled_majority_is_waived_by_its_own_symptom() {
+    let dir = TestDir::new();
+    let stalled = || once::<Replica<STUCK_AFTER_RESTART, true>>(2, "at 1s kill n3 for 0.5s");
+    failure_in(stalled(), dir.path());
+    let entry = files_named("known-issues.toml", dir.path()).remove(0);
+    assert!(entry.contains("majority-stalled") && !entry.contains("not-recovered"), "{entry}");
+    let known = dir.path().join("known.toml");
+    std::fs::write(&known, entry).unwrap();
+    let options = format!("--known '{}'", known.display());
+    stalled().options(&options).run();
+    let lagging = once::<Replica<LAGS, false>>(2, "at 1s kill n3 for 0.5s").options(&options);
+    violation(lagging, &["have not applied the same entries"]);
+}
+
+#[test]
 fn without_a_claim_or_a_precedent_nobody_is_accused_and_the_run_says_so() {
     let (results, _) =
         passed(once::<Replica<STUCK_AFTER_RESTART, false>>(2, "at 1s kill n3 for 0.5s"));
     assert!(results.contains("needed n3, which may be stuck unnoticed"), "{results}");
+    assert!(results.contains("(survives_minority)"), "{results}");
 }
 
 #[test]

@@ -11,6 +11,8 @@ use crate::run::{Run, nanoseconds};
 pub(super) const MIN_ATTEMPTS: u32 = 3;
 /// Interval at which nodes that have exited on purpose are restarted during the wait.
 const RESTART_INTERVAL: Duration = Duration::from_secs(1);
+/// Interval between progress messages during the wait.
+const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The state of that wait. Times are in nanoseconds.
 #[derive(Debug)]
@@ -20,6 +22,7 @@ pub(super) struct Demand {
     deadline: u64,
     /// The time at which nodes that have exited are restarted next.
     next_restart: u64,
+    next_report: u64,
     /// The nodes that have not accepted a write yet.
     pending: BTreeMap<Node, Failures>,
     pub(super) accepted: BTreeSet<Node>,
@@ -42,6 +45,7 @@ impl Demand {
             since,
             deadline: since.saturating_add(allowed),
             next_restart: since.saturating_add(grace),
+            next_report: since.saturating_add(nanoseconds(REPORT_INTERVAL)),
             pending: nodes.into_iter().map(|node| (node, Failures::default())).collect(),
             accepted: BTreeSet::new(),
             last_error: None,
@@ -86,6 +90,12 @@ impl Run {
         if now >= demand.next_restart {
             demand.next_restart = now + nanoseconds(RESTART_INTERVAL);
             self.faults.restart_exited_nodes(&mut self.out);
+        }
+        if now >= demand.next_report && now < demand.deadline {
+            demand.next_report = now + nanoseconds(REPORT_INTERVAL);
+            let nodes = self.names.names_of(&demand.pending.keys().copied().collect()).join(", ");
+            let left = Duration::from_nanos(demand.deadline - now).as_secs_f64();
+            self.out.print_progress(|| format!("waiting for a write at {nodes}, {left:.0} s left"));
         }
         for node in demand.pending.keys().copied() {
             match liveness.writers.ready_at(node) {

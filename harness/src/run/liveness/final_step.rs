@@ -265,7 +265,7 @@ impl Run {
             && self.faults.failovers.is_enforced
             && members.len() > 2
             && !untested.is_empty();
-        let caveat = has_gap.then(|| match rounds.survived.is_empty() {
+        let gap = match rounds.tried.is_empty() {
             true => {
                 "no node was taken away after the final reads, so a stuck replica may go unnoticed"
                     .into()
@@ -274,7 +274,16 @@ impl Run {
                 "no write after the final reads needed {}, which may be stuck unnoticed",
                 self.list_nodes(&untested, "or")
             ),
-        });
+        };
+        let failovers = &self.faults.failovers;
+        let reason = if self.liveness.as_ref().is_some_and(|liveness| liveness.is_stopped) {
+            "; the run was stopped first"
+        } else if !failovers.claims_any_minority && !failovers.has_unknown_routes {
+            "; the store does not claim to survive any minority (survives_minority)"
+        } else {
+            ""
+        };
+        let caveat = has_gap.then(|| gap + reason);
         if let Some(liveness) = &mut self.liveness {
             liveness.outcome.figure = figure;
             liveness.outcome.caveat = caveat;

@@ -22,6 +22,7 @@ use super::failover::Failover;
 use super::faults::{Failovers, Obligation};
 use super::{Run, fault_log, longest_failover, nanoseconds};
 use crate::facts::at_time;
+use crate::judge::MAJORITY_STALLED;
 use crate::operation::Answer;
 use crate::plan::Plan;
 use crate::run_files::redaction::redact;
@@ -32,8 +33,6 @@ use final_step::FinalStep;
 use updates::{AcceptedUpdates, rejection};
 use writers::Writers;
 
-/// The name of the finding that a healthy majority accepted no write.
-const MAJORITY_STALLED: &str = "majority-stalled";
 /// The name of the finding that no operation succeeded after the first random fault.
 const FROZEN: &str = "frozen";
 /// The deadline as a multiple of a declared election time, which allows for many split votes.
@@ -278,6 +277,9 @@ impl Run {
             finding.details.push(format!("the last write at {node}: {error}"));
         }
         finding.details.push("if the store needs more time, raise --recovery-timeout".into());
+        if obligation == Obligation::Claimed {
+            finding.details.push(format!("if it needs {lost} by design, remove its claim"));
+        }
         liveness.finding = Some(finding);
         liveness.is_stopped = true;
     }

@@ -10,6 +10,7 @@ use super::evidence::Evidence;
 use super::groups::Failure;
 use super::known::EntryText;
 use super::record::Record;
+use crate::judge::MAJORITY_STALLED;
 use crate::judge::fault_kinds::{self, Kinds};
 use crate::judge::signature::Signature;
 use crate::judge::violation::{Severity, Violation, crash_key, is_part_of, symptoms};
@@ -212,6 +213,7 @@ impl Identity {
             _ if worst.is_root_cause => worst.signature.to_string(),
             (symptoms::LOST_WRITE, _) => "lost writes".to_owned(),
             (symptoms::NOT_RECOVERED, _) => "no recovery".to_owned(),
+            (MAJORITY_STALLED, _) => "stalled majority".to_owned(),
             (symptoms::CRASH, _) => "crash".to_owned(),
             (_, Severity::DataLoss) => "lost data".to_owned(),
             ("replicas-differ", _) => "replicas differ".to_owned(),
