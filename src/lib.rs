@@ -20,14 +20,15 @@
 //! counterexample, a short schedule of faults, and the nodes' `tracing` events:
 //!
 //! ```text
-//!   0.221s n1 INFO store: started with 0 keys
-//!   0.222s n2 INFO store: started with 0 keys
+//!   2.501s n1 INFO store: started with 0 keys
+//!   2.502s n2 INFO store: started with 0 keys
+//!   2.503s n3 INFO store: started with 0 keys
 //! …
-//! quorum: stale read (linearizable)
-//!            process 4 at n2  |- write 2 -|
-//!            process 1 at n2                 |= read -> nil =|  <- cannot be linearized
-//! schedule   then kill majority
-//!            then restart
+//! quorum: lost writes after kill
+//! …
+//! schedule   then kill random 1
+//!            then wait 100ms±100ms
+//!            then repeat 31 times
 //! ```
 //!
 //! A node that is killed forgets its values. Once they are on its disk, the test passes:
