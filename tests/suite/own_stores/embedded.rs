@@ -158,10 +158,10 @@ async fn a_panic_in_an_operation_is_reported_once_as_a_crash() {
             break;
         }
     }
-    assert!(
-        matches!(&*findings, [only] if only.details == ["commit > last_index"]),
-        "{findings:?}"
-    );
+    let [only] = &*findings else { panic!("{findings:?}") };
+    let [place, message] = &*only.details else { panic!("{only:?}") };
+    assert!(place.starts_with(&format!("thread 'n1' panicked at {}:", file!())), "{place}");
+    assert_eq!(message, "commit > last_index");
     client.perform(&write).await;
     assert_eq!(cluster.take_findings(), []);
 }

@@ -308,6 +308,7 @@ fn a_store_that_rejects_only_the_rule_s_own_writes_is_not_accused() {
     let (results, _) = passed(once::<Replica<SMALL_VALUES, true>>(7, EACH_NODE));
     assert_eq!(results.matches("without n").count(), 2, "{results}");
     let (results, _) = passed(once::<Replica<FILLS_UP, false>>(7, EACH_NODE));
+    assert!(!results.contains("survives_minority"), "{results}");
     assert!(results.contains("no node was taken away"), "{results}");
     // The only client talks to n1, so the majority gets no write of the workload.
     let test = once::<Replica<FIXED_KEYS, true>>(24, "at 10s cut n1 | rest for 12s");

@@ -218,12 +218,23 @@ impl FaultScheduler {
         }
     }
 
-    /// Returns why the other members must serve without `lost`, if they must.
-    fn obligation(&self, lost: &BTreeSet<Node>, is_partition: bool) -> Option<Obligation> {
+    /// Returns whether any majority can have an obligation.
+    fn can_oblige(&self) -> bool {
         let failovers = &self.failovers;
         // After an abandoned change, the nodes may count other members than the run does.
         let is_in_doubt = failovers.has_lasting_fault || self.counts.given_up > 0;
-        if !failovers.is_enforced || failovers.has_unknown_routes || is_in_doubt {
+        failovers.is_enforced && !failovers.has_unknown_routes && !is_in_doubt
+    }
+
+    /// Returns whether any minority could be taken away, if the store claimed to survive that.
+    pub(in crate::run) fn lacks_only_claim(&self) -> bool {
+        self.can_oblige() && self.failovers.removal.is_some() && !self.failovers.claims_any_minority
+    }
+
+    /// Returns why the other members must serve without `lost`, if they must.
+    fn obligation(&self, lost: &BTreeSet<Node>, is_partition: bool) -> Option<Obligation> {
+        let failovers = &self.failovers;
+        if !self.can_oblige() {
             return None;
         }
         if failovers.claims_any_minority {

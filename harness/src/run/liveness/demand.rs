@@ -20,6 +20,8 @@ pub(super) struct Demand {
     /// The time of its start. A write that was invoked earlier does not count.
     pub(super) since: u64,
     deadline: u64,
+    /// The time since then for which the machine did not run the store.
+    pub(super) stalled: u64,
     /// The time at which nodes that have exited are restarted next.
     next_restart: u64,
     next_report: u64,
@@ -44,6 +46,7 @@ impl Demand {
         Demand {
             since,
             deadline: since.saturating_add(allowed),
+            stalled: 0,
             next_restart: since.saturating_add(grace),
             next_report: since.saturating_add(nanoseconds(REPORT_INTERVAL)),
             pending: nodes.into_iter().map(|node| (node, Failures::default())).collect(),
@@ -77,6 +80,7 @@ impl Demand {
 
     pub(super) fn postpone(&mut self, stall: u64) {
         self.deadline = self.deadline.saturating_add(stall);
+        self.stalled += stall;
         self.pending.values_mut().for_each(|failures| failures.is_overdue = false);
     }
 }
@@ -97,10 +101,11 @@ impl Run {
             let left = Duration::from_nanos(demand.deadline - now).as_secs_f64();
             self.out.print_progress(|| format!("waiting for a write at {nodes}, {left:.0} s left"));
         }
-        for node in demand.pending.keys().copied() {
+        for (&node, failures) in &demand.pending {
             match liveness.writers.ready_at(node) {
                 Some(time) if time <= now => {
-                    let update = liveness.updates.next_update(may_reuse);
+                    let update =
+                        liveness.updates.next_update(if may_reuse { failures.count } else { 0 });
                     liveness.writers.write(node, update, &mut self.clients, &mut self.out);
                 }
                 time => liveness.wake = liveness.wake.min(time.unwrap_or(u64::MAX)),

@@ -13,7 +13,7 @@ use rashomon_nemesis::Node;
 use super::final_writes::{FinalWrites, NextWrite};
 use crate::run::{Effect, Recovery, Run};
 
-/// The time that a node gets to rejoin unobserved, as a multiple of the time that its exclusion took.
+/// The least time that a node gets to rejoin, as a multiple of the time that its exclusion took.
 const REJOIN_FACTOR: u64 = 2;
 
 #[derive(Debug)]
@@ -45,6 +45,8 @@ pub(super) struct Rounds {
     survived: Vec<BTreeSet<Node>>,
     /// The nodes that accepted a write before any was taken away.
     accepting: BTreeSet<Node>,
+    /// Whether none did.
+    rejects_writes: bool,
     /// The time that the others took to serve without the last minority, unless they elected a leader.
     exclusion_time: u64,
     stage: Stage,
@@ -177,13 +179,13 @@ impl Run {
         let Some(minority) = self.next_minority(rounds) else { return Some(Stage::Over) };
         let (now, nodes) = (self.out.now, &self.living_members() - &self.internal);
         let (liveness, failovers) = (self.liveness.as_mut()?, &self.faults.failovers);
-        let returned = rounds.tried.last().cloned().unwrap_or_default();
         match rounds.stage {
             Stage::NotBegun => {
                 liveness.begin_demand(nodes, now, liveness.election_time);
                 return Some(Stage::Baseline);
             }
             Stage::Healing => {
+                let returned = rounds.tried.last().cloned().unwrap_or_default();
                 // If only the leader accepts writes, it need not lead again.
                 let awaited = (rounds.accepting.len() > 1).then(|| &returned & &rounds.accepting);
                 let allowed = liveness.allowed_time(failovers);
@@ -205,13 +207,12 @@ impl Run {
         if !failovers.claims_any_minority {
             // The precedents were writes of the workload, and the store may reject ours.
             if rounds.accepting.is_empty() {
+                rounds.rejects_writes = true;
                 return Some(Stage::Over);
             }
-            // A redirected write does not show that a node has rejoined.
-            let has_answered =
-                liveness.writers.last_answered.is_some_and(|it| returned.contains(&it));
-            let rejoined = demand.since + REJOIN_FACTOR * rounds.exclusion_time;
-            if !has_answered && now < rejoined {
+            // A write that a node redirects or forwards does not show that it has rejoined.
+            let rejoined = demand.since + demand.stalled + REJOIN_FACTOR * rounds.exclusion_time;
+            if now < rejoined {
                 liveness.wake = rejoined;
                 return None;
             }
@@ -275,18 +276,16 @@ impl Run {
                 self.list_nodes(&untested, "or")
             ),
         };
-        let failovers = &self.faults.failovers;
-        let reason = if self.liveness.as_ref().is_some_and(|liveness| liveness.is_stopped) {
+        let Some(liveness) = &mut self.liveness else { return };
+        let can_write = liveness.updates.has_template() && !rounds.rejects_writes;
+        let reason = if liveness.is_stopped {
             "; the run was stopped first"
-        } else if !failovers.claims_any_minority && !failovers.has_unknown_routes {
+        } else if can_write && self.faults.lacks_only_claim() {
             "; the store does not claim to survive any minority (survives_minority)"
         } else {
             ""
         };
-        let caveat = has_gap.then(|| gap + reason);
-        if let Some(liveness) = &mut self.liveness {
-            liveness.outcome.figure = figure;
-            liveness.outcome.caveat = caveat;
-        }
+        liveness.outcome.figure = figure;
+        liveness.outcome.caveat = has_gap.then(|| gap + reason);
     }
 }

@@ -278,7 +278,9 @@ impl Run {
         }
         finding.details.push("if the store needs more time, raise --recovery-timeout".into());
         if obligation == Obligation::Claimed {
-            finding.details.push(format!("if it needs {lost} by design, remove its claim"));
+            finding
+                .details
+                .push(format!("if it needs {lost} by design, remove `survives_minority`"));
         }
         liveness.finding = Some(finding);
         liveness.is_stopped = true;

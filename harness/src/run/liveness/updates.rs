@@ -88,17 +88,16 @@ impl AcceptedUpdates {
             && !self.workload.functions.iter().any(shares_state)
     }
 
-    /// Returns an update with a new value, of a new key that nothing can have locked. If it `may_reuse`
-    /// them, some have a key of the workload and some also a small value, in case the store has no others.
+    /// Returns an update with a new value, of a new key that nothing can have locked. After some `failures`,
+    /// it tries a key of the workload, and then also a small value, in case the store has no others.
     ///
     /// # Panics
     /// Unless there [is a template](Self::has_template).
-    pub(super) fn next_update(&mut self, may_reuse: bool) -> Operation {
+    pub(super) fn next_update(&mut self, failures: u32) -> Operation {
         self.derived += 1;
-        // Unlike a regular pattern, this gives each of several writers every kind of update.
-        let (reuses_key, value) = match self.derived.count_ones() % 3 {
-            0 if may_reuse => (true, SMALL_VALUE),
-            kind => (may_reuse && kind == 1, FRESH_VALUE + self.derived),
+        let (reuses_key, value) = match failures % 3 {
+            2 => (true, SMALL_VALUE),
+            kind => (kind == 1, FRESH_VALUE + self.derived),
         };
         let template = self.template.as_ref().expect("the caller has checked for a template");
         let mut updates = repeatable_updates(self.workload, template, value);

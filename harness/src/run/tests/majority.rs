@@ -96,6 +96,8 @@ fn the_final_step_leaves_no_node_away_however_it_ends() {
 struct DynamicQuorum {
     serves_from: u64,
     readmits_at: u64,
+    /// Whether followers forward requests, instead of redirecting them.
+    forwards: bool,
 }
 
 impl ClusterBehaviour for DynamicQuorum {
@@ -103,8 +105,8 @@ impl ClusterBehaviour for DynamicQuorum {
         if now < self.serves_from { Completion::Failed(MS) } else { Completion::Done(MS) }
     }
 
-    fn responder(&self, _: Node) -> Node {
-        Node(1)
+    fn responder(&self, home: Node) -> Node {
+        if self.forwards { home } else { Node(1) }
     }
 
     fn on_action(&mut self, now: u64, action: &Action) {
@@ -125,9 +127,11 @@ impl ClusterBehaviour for DynamicQuorum {
 }
 
 #[test]
-fn a_follower_that_redirects_gets_time_to_rejoin() {
+fn a_follower_that_redirects_or_forwards_gets_time_to_rejoin() {
     let plan = Plan { time_limit_s: 5.0, ..plan("at 1s kill n2 for 1s; at 3s kill n3 for 1s") };
-    let run = drive(&plan, &profile(), &mut DynamicQuorum::default());
-    assert_eq!(run.missed_deadline, None);
-    assert_eq!(run.messages.iter().filter(|it| it.contains("succeeds without")).count(), 2);
+    for forwards in [false, true] {
+        let run = drive(&plan, &profile(), &mut DynamicQuorum { forwards, ..Default::default() });
+        assert_eq!(run.missed_deadline, None);
+        assert_eq!(run.messages.iter().filter(|it| it.contains("succeeds without")).count(), 2);
+    }
 }
