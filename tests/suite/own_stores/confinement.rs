@@ -216,10 +216,10 @@ fn private_files_belong_to_one_node_and_survive_its_restart() {
     let count = |log: &str, line: &str| log.lines().filter(|it| *it == line).count();
     assert_eq!(count(&logs[0], "has: n1"), 8, "{}\n{}", logs[0], run.full_output());
     assert_eq!([count(&logs[1], "has: n2"), count(&logs[1], "has: n2 n2")], [8, 8], "{}", logs[1]);
-    // If the others have served without n2, it is killed once more after the final reads.
-    let restarts = 1 + usize::from(run.full_output().contains("succeeds without n2"));
-    let listings = [count(&logs[1], "before:"), count(&logs[1], "before: file")];
-    assert_eq!(listings, [1, restarts], "{}", run.full_output());
+    assert_eq!(count(&logs[1], "before:"), 1, "{}", logs[1]);
+    // The final step may restart n2 once more, and the run does not wait for that script.
+    let most = 1 + usize::from(run.full_output().contains("succeeds without n2"));
+    assert!((1..=most).contains(&count(&logs[1], "before: file")), "{}", logs[1]);
 }
 
 #[test]
