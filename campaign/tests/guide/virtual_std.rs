@@ -1,6 +1,7 @@
 //! Tests the clocks and random numbers that `virtual_std!` gives to nodes, and to nothing else.
 
 use std::collections::{BTreeMap, HashSet};
+use std::process::Command;
 use std::sync::{Arc, Condvar, Mutex};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
@@ -122,6 +123,15 @@ fn random_numbers_depend_only_on_the_seed() {
         let values: HashSet<_> = first.iter().chain(&other).map(|all| &all[source]).collect();
         assert_eq!(values.len(), first.len() + other.len(), "source {source}");
     }
+}
+
+/// The command of a failure repeats its run as the first of a new process.
+#[test]
+fn the_first_run_of_a_process_has_the_same_random_numbers() {
+    let mut alone = Command::new(std::env::current_exe().unwrap());
+    alone.args(["--exact", "virtual_std::random_numbers_depend_only_on_the_seed"]);
+    let output = String::from_utf8(alone.output().unwrap().stdout).unwrap();
+    assert!(output.contains("1 passed"), "{output}");
 }
 
 #[test]

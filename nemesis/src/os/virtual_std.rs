@@ -145,9 +145,13 @@ mod glibc {
     pub unsafe fn syscall(number: c_long, mut arguments: [c_long; 6]) -> c_long {
         static REAL: AtomicPtr<c_void> = AtomicPtr::new(std::ptr::null_mut());
         if let (libc::SYS_getrandom, Some(state)) = (number, RANDOM_STATE.get()) {
+            let [buffer, length, ..] = arguments;
+            // The crate `getrandom` probes with an empty buffer, but only in the first run of a process.
+            if length == 0 {
+                return 0;
+            }
             let mut rng = ChaCha8Rng::seed_from_u64(state);
             RANDOM_STATE.set(Some(rng.next_u64()));
-            let [buffer, length, ..] = arguments;
             for offset in 0..length as usize {
                 // SAFETY: the caller vouches for the buffer, which may be uninitialised.
                 unsafe { (buffer as *mut u8).add(offset).write(rng.next_u32() as u8) };
