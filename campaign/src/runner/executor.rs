@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use rashomon_harness::campaign::{
@@ -38,8 +38,6 @@ pub struct CampaignExecutor<'a> {
     pub(super) delays: ObservedDelays,
     /// Whether a run in virtual time has waited in real time, to see if its nodes use threads.
     pub(super) has_looked_for_threads: AtomicBool,
-    /// The real time taken by the first run in virtual time that had a violation.
-    pub(super) virtual_run_time: OnceLock<Duration>,
     /// What the repetitions of each violation in virtual time showed, by the name of its run.
     pub(super) repeated: Mutex<BTreeMap<String, Repeated>>,
 }
@@ -79,7 +77,6 @@ impl<'a> CampaignExecutor<'a> {
             errors: AtomicU32::new(0),
             delays: ObservedDelays::default(),
             has_looked_for_threads: AtomicBool::new(false),
-            virtual_run_time: OnceLock::new(),
             repeated: Mutex::default(),
         }
     }

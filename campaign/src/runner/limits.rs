@@ -6,6 +6,9 @@ use std::time::{Duration, Instant};
 use rashomon_harness::comparison::plan::Mode;
 use rashomon_nemesis::shortage::{WANTED_OPEN_FILES, raise_open_file_limit};
 
+/// The default time for minimising a violation in virtual time.
+const MINIMISING_TIME: Duration = Duration::from_secs(120);
+
 /// Returns how many live runs with this many `nodes` and `clients` fit the limit of open files.
 pub fn jobs_within_file_limit(nodes: u16, clients: u16) -> usize {
     jobs_within(raise_open_file_limit(WANTED_OPEN_FILES), nodes, clients)
@@ -35,6 +38,8 @@ pub struct CampaignLimits {
     pub errors_max: Option<u32>,
     /// Whether a violation in virtual time is repeated and minimised.
     pub repeats_violations: bool,
+    /// The real time allowed for minimising a violation in virtual time.
+    pub minimising_time: Duration,
     /// Maximum number of attempts for a run that hits an infrastructure failure.
     pub tries: u32,
     /// Whether to keep the directories of valid runs.
@@ -57,6 +62,7 @@ impl CampaignLimits {
             until_violation: false,
             errors_max: None,
             repeats_violations: true,
+            minimising_time: MINIMISING_TIME,
             tries: 3,
             keep_valid: false,
             recovery_timeout: None,
@@ -77,6 +83,7 @@ impl CampaignLimits {
             until_violation: false,
             errors_max: None,
             repeats_violations: true,
+            minimising_time: MINIMISING_TIME,
             tries: 2,
             keep_valid: false,
             recovery_timeout,

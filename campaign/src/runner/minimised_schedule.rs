@@ -1,7 +1,5 @@
 //! Minimises the schedule of a violation in virtual time, and runs the result with full logs.
 
-use std::time::Duration;
-
 use rashomon_harness::campaign::{Minimised, MinimisedRun, Shard, Signature, Summary};
 use rashomon_harness::hunt::{Reproduction, scheduler};
 use rashomon_harness::plan::Plan;
@@ -17,10 +15,6 @@ use super::jobs::JobKind;
 use super::minimised::describe;
 use super::{CampaignExecutor, Stored};
 
-/// Minimising may take as long as this many whole runs, so that a slower build gets as far.
-const MINIMISING_RUNS: u32 = 40;
-/// The least and the most real time that it gets.
-const MINIMISING_TIME: [Duration; 2] = [Duration::from_secs(20), Duration::from_secs(120)];
 /// The number of runs with full logs in which a short schedule may show its violation.
 const LOGGED_RUNS_MAX: usize = 8;
 
@@ -40,7 +34,10 @@ impl CampaignExecutor<'_> {
         let (cell, seed) = triaged.findings.first()?.to_minimise.clone()?;
         let job = self.jobs.iter().find(|job| job.part.cell == cell)?;
         let JobKind::Live(store, _) = &job.work else { return None };
-        if !store.has_virtual_time() || !self.limits.repeats_violations {
+        if !store.has_virtual_time()
+            || !self.limits.repeats_violations
+            || self.limits.minimising_time.is_zero()
+        {
             return None;
         }
         let lines = stored.lines_of(shard);
@@ -51,12 +48,10 @@ impl CampaignExecutor<'_> {
         let name = line.record.run.as_ref()?;
         let whole = RunDir::open(self.directory.join(name));
         let results = Results::read(&whole).ok()??;
-        let [least, most] = MINIMISING_TIME;
-        let run_time = self.virtual_run_time.get().copied().unwrap_or_default();
-        let budget = (run_time * MINIMISING_RUNS).clamp(least, most);
+        let budget = self.limits.minimising_time;
         let mut found = scheduler::shrink(self, (store, &results.plan), (&whole, &results), budget);
 
-        let mut plan = found.minimised.timeline.apply_to(&results.plan).ok()?;
+        let mut plan = found.minimised.timeline.apply_with_seed(&results.plan).ok()?;
         if let Some(setup) = &found.setup {
             plan.rate = setup.rate.into();
             plan.concurrency = setup.concurrency;

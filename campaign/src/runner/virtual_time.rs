@@ -6,7 +6,6 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError};
-use std::time::Instant;
 use std::{fmt, fs};
 
 use rashomon_checker::verdict::{FindingKind, VerdictKind};
@@ -48,8 +47,8 @@ impl fmt::Display for Repeated {
             Repeated::Differently { violations } => write!(
                 f,
                 "not deterministic: {violations} of {RATE_RUNS} more runs had a violation. The usual \
-                 causes are `std::time`, `rand` or a `HashMap` without `rashomon::virtual_std!()`, and \
-                 `tokio::select!` or `watch` without `--cfg tokio_unstable`"
+                 causes are `std::time`, `rand` or a `HashMap` without `rashomon::virtual_std!()`, \
+                 `tokio::select!` or `watch` without `--cfg tokio_unstable`, and `futures::select!`"
             ),
             Repeated::Failed(error) => write!(f, "not repeated, because of: {error}"),
         }
@@ -86,13 +85,11 @@ impl CampaignExecutor<'_> {
     ) -> Result<Finished, RunnerError> {
         let has_looked = self.has_looked_for_threads.swap(true, Ordering::Relaxed);
         let pace = if has_looked { Pace::Fast } else { Pace::RealAtFirst };
-        let started = Instant::now();
         let has_full_logs = self.limits.keep_valid;
         let finished =
             runs.execute(directory, VirtualRun { pace, has_full_logs, ..runs.settings })?;
         let results = &finished.judged.results;
         if self.limits.repeats_violations && self.has_new_violation(results, directory) {
-            self.virtual_run_time.get_or_init(|| started.elapsed());
             let repeat = AssertUnwindSafe(|| runs.repeat_violation(directory, results));
             let repeated = match catch_unwind(repeat) {
                 Ok(Ok(repeated)) => repeated,

@@ -21,7 +21,7 @@ use crate::runner::{CampaignSettings, Failure};
 /// The number of runs that cannot be executed after which the others would probably fail alike.
 const ERRORS_MAX: u32 = 3;
 
-/// The options of a test. Apart from `once`, they mean the same as in `rashomon campaign`.
+/// The options of a test. Apart from the last two, they mean the same as in `rashomon campaign`.
 #[derive(Clone, Debug, Parser)]
 #[command(no_binary_name = true, disable_help_flag = true)]
 #[command(mut_arg("nemesis", repeatable))]
@@ -48,6 +48,9 @@ pub(super) struct Arguments {
     /// Run the first seed a single time, and print the nodes' logs
     #[arg(long)]
     pub(super) once: bool,
+    /// Minimise a violation in virtual time for at most this long
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    minimise_time: Option<Duration>,
 }
 
 impl Arguments {
@@ -69,6 +72,7 @@ impl Arguments {
         limits.errors_max = Some(ERRORS_MAX);
         limits.keep_valid = self.keep_valid;
         limits.recovery_timeout = self.plan.recovery.timeout;
+        limits.minimising_time = self.minimise_time.unwrap_or(limits.minimising_time);
         if self.once {
             settings.plan.last = settings.plan.first;
             settings.plan.repeat = 1;

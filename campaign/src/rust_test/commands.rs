@@ -23,6 +23,7 @@ impl Commands {
     pub(super) fn new(test: String, overrides: &str, is_simulated: bool) -> Result<Self, String> {
         let mut options = TestOptions::default();
         options.add(overrides)?;
+        options.remove("minimise_time");
         if is_simulated {
             options.add("--once")?;
         }

@@ -80,8 +80,9 @@ impl<E: Embedded> Test<E> {
     /// | limits | `--jobs`, `--time-budget`, `--operation-timeout`, `--recovery-timeout` |
     /// | output | `--known`, `--junit`, `--out`, `--keep-valid`, `--verbose` |
     ///
-    /// Only a test has `--once`. It runs the first seed a single time and prints the nodes' logs,
-    /// without repeating or minimising a violation.
+    /// Only a test has `--once` and `--minimise-time`. The former runs the first seed a single time and
+    /// prints the nodes' logs, without repeating or minimising a violation. The latter limits minimising
+    /// in virtual time, by default to two minutes.
     pub fn options(mut self, options: &str) -> Self {
         self.options = self.options.and_then(|mut all| all.add(options).map(|()| all));
         self
@@ -95,7 +96,7 @@ impl<E: Embedded> Test<E> {
     }
 
     /// Runs the nodes in virtual time, which is much faster, and minimises a failing schedule. The
-    /// default faults are then a random walk over partitions, delays, kills and pauses.
+    /// default faults are then a random walk over partitions, delays, kills, pauses and admin actions.
     ///
     /// The nodes must wait only for `tokio::time`, their own tasks and the
     /// [`Network`](crate::Network). If they use `std::time` or `rand`, add [`virtual_std!`](crate::virtual_std).

@@ -104,6 +104,11 @@ impl TestOptions {
         Ok(())
     }
 
+    /// Removes the option with the identifier `id`.
+    pub(super) fn remove(&mut self, id: &str) {
+        self.0.retain(|setting| setting.id() != id);
+    }
+
     fn add_layer(&mut self, layer: Vec<Setting>) {
         let ids: Vec<&str> = layer.iter().map(Setting::id).collect();
         self.0.retain(|earlier| !is_overridden(earlier.id(), &ids));

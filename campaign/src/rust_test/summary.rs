@@ -76,7 +76,11 @@ pub(super) fn summarise(
                 let rate = reproduction_rate(found.minimised.reproduced, found.minimised.runs);
                 ending += &format!("Minimised schedule: {rate}.\n");
                 if found.is_provisional {
-                    ending += "To minimise it further, run its command without --once.\n";
+                    let seconds =
+                        settings.limits.minimising_time.as_secs().saturating_mul(2).max(1);
+                    ending += &format!(
+                        "To minimise it further, replace --once in its command by --minimise-time {seconds}s.\n"
+                    );
                 }
             }
             Some(found) => {

@@ -449,8 +449,15 @@ fn the_printed_command_repeats_the_violation() {
     };
     assert!(first.contains("Seed 3 is") && !repeated.contains("Seed 3 is"), "{repeated}");
     assert_eq!(example(&repeated), example(&first));
-    let minimised_again = run(&words[0].replace("--once", ""));
-    assert!(minimised_again.contains("Seed 3 is"), "{minimised_again}");
+    let seed = words[0].split("--seed ").nth(1).unwrap().split(' ').next().unwrap();
+    let continued = run(&words[0].replace("--once", "--minimise-time 60s"));
+    assert!(continued.contains(&format!("Seed {seed} is")), "{continued}");
+    // The advice must not give a command with that option twice.
+    let hurried = run(&format!("--seeds 3..9 {KILLS} --out runs --minimise-time 1ms"));
+    assert!(hurried.contains("replace --once in its command by --minimise-time 1s."), "{hurried}");
+    assert_eq!(hurried.matches("--minimise-time").count(), 1, "{hurried}");
+    let skipped = run(&words[0].replace("--once", "--minimise-time 0s"));
+    assert!(skipped.contains("VIOLATION") && !skipped.contains("inimised"), "{skipped}");
 }
 
 #[test]

@@ -47,6 +47,12 @@ pub trait Attempts {
         false
     }
 
+    /// Returns a number that selects the new seeds of fast runs.
+    #[doc(hidden)]
+    fn seed_offset(&self) -> u64 {
+        0
+    }
+
     /// Notes that no simpler faults are left to try. Only the run's setup and length may still shrink.
     fn on_faults_minimised(&mut self) {}
 }

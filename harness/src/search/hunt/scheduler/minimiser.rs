@@ -12,6 +12,7 @@ use crate::plan::Plan;
 use crate::results::Results;
 use crate::run::run_dir::RunDir;
 use crate::search::campaign::{self, Ending, Record, Signature};
+use crate::search::hunt::timeline::step::millis;
 use crate::search::hunt::{
     Attempts, Choices, Entry, Hunt, Outcome, Phase, Reproduction, Setup, Simplification, Timeline,
     Trial, measure, minimise,
@@ -23,6 +24,8 @@ use crate::workload::WorkloadName;
 /// Fraction of the time limit spent on trying simpler runs. The rest is spent on measuring how often
 /// the result reproduces the violation.
 const SEARCH_TIME_FRACTION: f64 = 0.65;
+/// Fast runs leave only the time of this many runs for measuring.
+const RESERVED_FAST_RUNS: u32 = 8;
 /// Number of measuring runs that go on to their verdict, even if the finding's log line appears.
 const COMPLETE_RUNS: usize = 3;
 
@@ -55,6 +58,8 @@ pub(super) struct Minimiser<'a, 'r> {
     has_minimal_faults: bool,
     /// Whether the runs are in virtual time.
     has_fast_runs: bool,
+    /// The time allowed for all runs.
+    allowance: Duration,
     measured: Vec<Measured>,
     /// One run directory for each other kind of violation that the reruns showed.
     others: Vec<(Signature, String)>,
@@ -80,6 +85,7 @@ impl<'a, 'r> Minimiser<'a, 'r> {
             has_run: false,
             has_minimal_faults: false,
             has_fast_runs: false,
+            allowance,
             measured: Vec::new(),
             others: Vec::new(),
         }
@@ -207,6 +213,11 @@ impl<'a, 'r> Minimiser<'a, 'r> {
             return is_seen.get().then_some(true);
         };
         (self.seconds, self.has_run) = (entry.record.seconds, true);
+        if self.has_fast_runs {
+            let reserve = Duration::from_secs_f64(self.seconds) * RESERVED_FAST_RUNS;
+            let most = self.allowance.mul_f64(1.0 - SEARCH_TIME_FRACTION);
+            self.deadlines[0] = self.deadlines[1].saturating_sub(reserve.min(most));
+        }
         // A run that was stopped for its log line usually has no verdict.
         let mut is_reproduced = is_seen.get();
         if !entry.is_informative() || is_reproduced && entry.record.untested {
@@ -276,6 +287,11 @@ impl Attempts for Minimiser<'_, '_> {
         self.has_fast_runs
     }
 
+    /// A search that is continued with another allowance must not repeat its earlier runs.
+    fn seed_offset(&self) -> u64 {
+        millis(self.allowance)
+    }
+
     fn on_faults_minimised(&mut self) {
         self.has_minimal_faults = true;
     }
@@ -312,7 +328,7 @@ pub fn shrink(
             let rate = if setup.rate == own.rate { plan.rate } else { setup.rate.into() };
             Ok((
                 system.clone(),
-                Plan { rate, concurrency: setup.concurrency, ..timeline.apply_to(plan)? },
+                Plan { rate, concurrency: setup.concurrency, ..timeline.apply_with_seed(plan)? },
             ))
         }),
         log: &|_| {},

@@ -30,11 +30,8 @@ const LENGTH_MIN: u64 = 2_000;
 const LONG_CYCLE: usize = 10;
 /// The numbers of moves before the violation that are tried alone.
 const LAST_MOVES: [usize; 3] = [3, 8, 20];
-/// The number of earlier stretches of a sequence that are tried alone, if runs are fast. Damage may
-/// show long after its cause.
-const STRETCHES: usize = 10;
-/// The number of moves in such a stretch. Each overlaps the next by half.
-const STRETCH_MOVES: usize = 4;
+/// New seeds stay below this limit, so that commands remain easy to read.
+const SEEDS_END: u64 = 1_000_000_000;
 
 /// The state of the search. Its methods return `None` once the time is used up.
 pub(super) struct ScheduleShrinker<'a> {
@@ -60,6 +57,10 @@ pub(super) struct ScheduleShrinker<'a> {
     violation_time: Option<u64>,
     tried: Vec<Timeline>,
     candidates_left: usize,
+    /// The number of new seeds with which each candidate is run. With none, it keeps the best one's.
+    new_seeds: usize,
+    /// The latest of those seeds.
+    last_seed: u64,
 }
 
 impl<'a> ScheduleShrinker<'a> {
@@ -85,6 +86,8 @@ impl<'a> ScheduleShrinker<'a> {
         let first_late =
             outcome.effective.get(early).filter(|_| steps.len() == original.steps.len());
         ScheduleShrinker {
+            new_seeds: 0,
+            last_seed: original.seed.wrapping_add(attempts.seed_offset()),
             attempts,
             suspects: cycles::suspects(original, outcome),
             step_time: cycles::step_time(original, outcome),
@@ -125,17 +128,17 @@ impl<'a> ScheduleShrinker<'a> {
             }
             if self.best.cycle.is_some() {
                 self.try_single_cycles()?;
-            } else if !(has_fast_runs && self.try_single_faults()?) {
+            } else if !(has_fast_runs && self.is_sequence()) {
                 self.try_plain_faults()?;
                 self.try_last_moves()?;
             }
-            self.try_removing_kinds()?;
-            self.has_needed_kinds = true;
-            if self.best.cycle.is_none() || self.steps.len() >= LONG_CYCLE {
-                self.try_removing_moves()?;
-            }
             if has_fast_runs {
-                self.try_removing_single_steps()?;
+                self.shrink_in_rounds()?;
+            } else {
+                self.try_removing_kinds()?;
+                if self.best.cycle.is_none() || self.steps.len() >= LONG_CYCLE {
+                    self.try_removing_moves(CANDIDATES_MAX)?;
+                }
             }
             self.check_crash_point()?;
             self.check_first_start_tracking()?;
@@ -191,17 +194,14 @@ impl<'a> ScheduleShrinker<'a> {
             return Some(());
         }
         let early = self.early_steps().to_vec();
-        let stretches = if self.attempts.has_fast_runs() { STRETCHES } else { 0 };
-        let earlier = (1..=stretches).map(|nth| (STRETCH_MOVES, nth * STRETCH_MOVES / 2));
-        for (count, skipped) in LAST_MOVES.map(|count| (count, 0)).into_iter().chain(earlier) {
+        for count in LAST_MOVES {
             let (mut kept, sequence): (Vec<_>, Vec<_>) =
                 moves(&early).into_iter().partition(|it| !it[0].follows);
             // The first move waits for the cluster to serve.
             if let Some((first, rest)) =
-                sequence.split_first().filter(|(_, rest)| rest.len() > count + skipped)
+                sequence.split_first().filter(|(_, rest)| rest.len() > count)
             {
-                let end = rest.len() - skipped;
-                kept.extend([first].into_iter().chain(&rest[end - count..end]).cloned());
+                kept.extend([first].into_iter().chain(&rest[rest.len() - count..]).cloned());
                 let mut steps = kept.concat();
                 // Members that are added again and again would make another cluster.
                 let can_repeat =
@@ -236,6 +236,7 @@ impl<'a> ScheduleShrinker<'a> {
                 try_with(&|step| Some(step.as_kill()))?;
             }
         }
+        self.has_needed_kinds = true;
         Some(())
     }
 
@@ -302,16 +303,16 @@ impl<'a> ScheduleShrinker<'a> {
         Some(true)
     }
 
-    /// Tries removing chunks of moves. Starts with the earliest chunk, and halves the chunk size each
-    /// round.
-    fn try_removing_moves(&mut self) -> Option<()> {
-        self.candidates_left = CANDIDATES_MAX;
+    /// Tries removing up to `candidates` chunks of moves. Starts with the earliest chunk, and halves the
+    /// chunk size each round.
+    fn try_removing_moves(&mut self, candidates: usize) -> Option<()> {
+        self.candidates_left = candidates;
         let mut size = moves(&self.steps).len().div_ceil(2);
         while size > 0 {
             let mut start = 0;
             loop {
                 let mut parts = moves(&self.steps);
-                if start >= parts.len() {
+                if start >= parts.len() || self.candidates_left == 0 {
                     break;
                 }
                 // The wait for the cluster to serve is kept.
@@ -351,7 +352,7 @@ impl<'a> ScheduleShrinker<'a> {
 
     /// Runs `candidate`, which was built from `steps`, unless it was already tried or is longer than
     /// the best. If the violation recurs, it becomes the new best schedule.
-    fn try_schedule(&mut self, candidate: Timeline, steps: Vec<Step>) -> Option<bool> {
+    fn try_schedule(&mut self, mut candidate: Timeline, steps: Vec<Step>) -> Option<bool> {
         if candidate != self.best {
             // Crash points that are spaced need waits to become a sequence.
             let is_longer = candidate.written_steps() > self.best.written_steps()
@@ -361,7 +362,7 @@ impl<'a> ScheduleShrinker<'a> {
             }
             self.candidates_left -= 1;
             self.tried.push(candidate.clone());
-            if !self.attempts.attempt(&candidate, Phase::Search)? {
+            if !self.find_failing_seed(&mut candidate)? {
                 return Some(false);
             }
         }
@@ -372,6 +373,21 @@ impl<'a> ScheduleShrinker<'a> {
         };
         self.best = candidate;
         Some(true)
+    }
+
+    /// Runs `candidate` with each of its seeds until the violation recurs, and leaves that seed in it.
+    fn find_failing_seed(&mut self, candidate: &mut Timeline) -> Option<bool> {
+        if self.new_seeds == 0 {
+            return self.attempts.attempt(candidate, Phase::Search);
+        }
+        for _ in 0..self.new_seeds {
+            self.last_seed = self.last_seed.wrapping_add(1) % SEEDS_END;
+            candidate.seed = self.last_seed;
+            if self.attempts.attempt(candidate, Phase::Search)? {
+                return Some(true);
+            }
+        }
+        Some(false)
     }
 }
 

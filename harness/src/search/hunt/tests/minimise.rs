@@ -1,5 +1,8 @@
 //! Minimising sequences, and the schedules with fixed times that users and earlier hunts have.
 
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+
 use super::*;
 use crate::search::triage::tests::violation;
 
@@ -235,4 +238,75 @@ fn fast_runs_find_the_one_fault_whose_repetition_is_enough() {
         let lines = minimise(&timeline, &outcome, &mut FastRuns(shows)).timeline.lines();
         assert_eq!((lines.len(), &lines[0]), (5, &format!("then {fault}")), "{lines:?}");
     }
+}
+
+/// Returns a walk of 300 steps, whose only `pause leader` follows a `kill follower` at index `cause`.
+fn long_walk(cause: usize) -> (Timeline, Outcome) {
+    let mut lines = vec!["then wait for 25 writes within 5s".to_owned()];
+    while lines.len() < 300 {
+        let ordinary =
+            [format!("then cut random 1 | rest; then wait {}ms", lines.len()), "then heal".into()];
+        let special =
+            "then kill follower; then wait 7ms; then pause leader; then resume; then restart";
+        let text = if lines.len() == cause { special.to_owned() } else { ordinary.join(";") };
+        lines.extend(text.split(';').map(str::to_owned));
+    }
+    with_all_steps_effective(Timeline::new(1, steps(&lines.join(";"))).with_length(20_000))
+}
+
+fn has_cause(timeline: &Timeline) -> bool {
+    let lines = timeline.lines();
+    let position = |step: &str| lines.iter().position(|line| line.ends_with(step));
+    position("kill follower")
+        .zip(position("pause leader"))
+        .is_some_and(|(kill, pause)| kill < pause)
+}
+
+/// The original seed fails only while the steps up to the cause are unchanged. A cycle with the cause
+/// fails with one seed in five.
+#[test]
+fn fast_runs_find_a_short_cycle_that_needs_luck_wherever_its_cause_is() {
+    for cause in [1, 100, 199, 292] {
+        let (timeline, outcome) = long_walk(cause);
+        let mut runs = 0;
+        let shows = |tried: &Timeline| {
+            runs += 1;
+            let is_lucky = ChaCha8Rng::seed_from_u64(tried.seed).random_ratio(1, 5);
+            match tried.repeated_cycle() {
+                Some(_) => has_cause(tried) && is_lucky,
+                None => tried.seed == 1 && tried.steps.starts_with(&timeline.steps[..cause + 3]),
+            }
+        };
+        let found = minimise(&timeline, &outcome, &mut FastRuns(shows));
+        let lines = found.timeline.lines();
+        assert!(lines.len() <= 10 && has_cause(&found.timeline), "{cause}: {lines:?}");
+        assert_eq!((found.reproduced, found.runs), (4, 4), "{cause}");
+        assert!(runs <= 100, "{cause}: {runs} runs");
+    }
+}
+
+#[test]
+fn a_search_that_is_continued_tries_other_seeds() {
+    struct Continued(u64, BTreeSet<u64>);
+    impl Attempts for Continued {
+        fn attempt(&mut self, timeline: &Timeline, _: Phase) -> Option<bool> {
+            self.1.insert(timeline.seed);
+            (self.1.len() < 200).then_some(false)
+        }
+
+        fn has_fast_runs(&self) -> bool {
+            true
+        }
+
+        fn seed_offset(&self) -> u64 {
+            self.0
+        }
+    }
+    let (timeline, outcome) = long_walk(100);
+    let [first, second] = [120_000, 240_000].map(|offset| {
+        let mut attempts = Continued(offset, BTreeSet::new());
+        minimise(&timeline, &outcome, &mut attempts);
+        attempts.1
+    });
+    assert_eq!((first.len(), &first & &second), (200, [timeline.seed].into()));
 }

@@ -213,6 +213,18 @@ impl Timeline {
         Ok(Plan { faults: FaultPlan::Given(self.schedule()?), time_limit_s, ..plan.clone() })
     }
 
+    /// Like [`apply_to`](Self::apply_to), but a seed other than that of the faults in `plan` also becomes
+    /// the seed of the clients and the nodes.
+    #[doc(hidden)]
+    pub fn apply_with_seed(&self, plan: &Plan) -> Result<Plan, Unsuitable> {
+        let own = match &plan.faults {
+            FaultPlan::Given(schedule) => schedule.seed(),
+            FaultPlan::Drawn { seed, .. } => *seed,
+        };
+        let seed = if self.seed == own { plan.seed } else { self.seed };
+        Ok(Plan { seed, ..self.apply_to(plan)? })
+    }
+
     /// Shortens `command`, which reproduces `plan`, by replacing its fault arguments with this
     /// schedule's text. That text keeps `every` steps instead of listing each repetition.
     pub fn shorten_command(&self, command: &str, plan: &Plan) -> String {

@@ -25,16 +25,23 @@ pub(crate) fn random_wait(mean: u64) -> Step {
     Step::then_directive(Directive::Wait(Wait::new(None, mean).with_jitter(mean)))
 }
 
+/// Returns the steps whose faults the sequence `steps` leaves active.
+pub(crate) fn active_after(steps: &[Step]) -> impl Iterator<Item = &Step> {
+    let is_active = |(index, step): &(usize, &Step)| {
+        let heal = step.step.fault.healing_step().filter(|_| step.duration().is_none());
+        // A fault at a crash point comes at an unknown time.
+        let is_healed = |heal| step.crash_point().is_none() && steps[*index..].contains(&heal);
+        step.follows && heal.is_some_and(|heal| !is_healed(Step::then(heal)))
+    };
+    steps.iter().enumerate().filter(is_active).map(|(_, step)| step)
+}
+
 /// Returns the steps that heal the faults which the sequence `steps` leaves active.
 pub(crate) fn heals_of(steps: &[Step]) -> Vec<Step> {
-    let heal_of =
-        |step: &Step| step.step.fault.healing_step().filter(|_| step.duration().is_none());
     let mut heals = Vec::new();
-    for (index, step) in steps.iter().enumerate().filter(|(_, step)| step.follows) {
-        let Some(heal) = heal_of(step).map(Step::then) else { continue };
-        // A fault at a crash point comes at an unknown time.
-        let is_healed = step.crash_point().is_none() && steps[index..].contains(&heal);
-        if !is_healed && !heals.contains(&heal) {
+    for heal in active_after(steps).filter_map(|step| step.step.fault.healing_step()) {
+        let heal = Step::then(heal);
+        if !heals.contains(&heal) {
             heals.push(heal);
         }
     }
