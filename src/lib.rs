@@ -61,7 +61,7 @@ pub mod zoo;
 use rashomon_campaign::{output, runner as campaign_runner};
 
 #[doc(inline)]
-pub use rashomon_campaign::{Network, Test, virtual_std};
+pub use rashomon_campaign::{Network, Session, Test, virtual_std};
 
 #[doc(hidden)]
 #[allow(deprecated)]

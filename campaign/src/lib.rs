@@ -22,7 +22,7 @@ mod rust_test;
 mod virtual_std;
 
 #[doc(inline)]
-pub use rashomon_harness::embedded::Network;
+pub use rashomon_harness::embedded::{Network, Session};
 #[doc(hidden)]
 pub use rashomon_nemesis::virtual_std as replacements;
 pub use rust_test::Test;

@@ -172,7 +172,7 @@ pub fn build_live_run_plan(
             writes: (plan.rate * plan.time_limit_s / 2.0) as u64,
             time_limit: plan.time_limit(),
         };
-        let lines = run.walks_with_holds(&mut stream(seed, Stream::LinkFault));
+        let lines = run.library_walks(store.admin_actions(), &mut stream(seed, Stream::LinkFault));
         let schedule = Schedule::of_lines(seed, &lines, (false, None));
         plan.faults = FaultPlan::Given(schedule.ok_or("--time-limit is too long for a walk")?);
     }

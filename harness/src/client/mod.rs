@@ -41,7 +41,7 @@ pub use status::{NotServing, StatusResult, answer_within};
 pub const TIMEOUT: &str = "timeout";
 
 /// Timeout of an administrative action.
-const ADMIN_TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const ADMIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Returns the error for an administrative action that does not exist.
 pub fn unknown_action(action: &str) -> String {

@@ -7,16 +7,21 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use crate::plan::Plan;
+use crate::run::orders::{Member, Reply, Task};
 use crate::run::run_dir::RunDir;
 use crate::streams::{Stream, stream};
-use crate::system::{Applied, BoxFuture, Client, Cluster, Ended, Leader, SystemError, Unsettled};
+use crate::system::{
+    Applied, BoxFuture, Client, Cluster, Ended, Leader, Membership, SystemError, Unsettled,
+};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use rashomon_checker::verdict::{Finding, FindingKind};
 use rashomon_nemesis::{
     Action, KeptFaults, LinkImpact, Links, Node, NodeFault, Part, RuntimeSockets, Shutdown,
 };
+use tokio::task::JoinSet;
 
+use super::admin::Operator;
 use super::bypass::BypassDetector;
 use super::context::{Machine, NodeContext};
 use super::log::{LogSettings, Logging, NodeLog};
@@ -36,11 +41,21 @@ const NO_ADDRESS: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LO
 pub(super) struct EmbeddedCluster<E> {
     handle: ClusterHandle,
     nodes: Arc<Nodes<E>>,
+    operator: Operator<E>,
     links: Links,
+    /// Generates the links' seeds.
+    link_seeds: ChaCha8Rng,
     directory: RunDir,
     /// The active faults by id, each with whether it took effect immediately.
     active: BTreeMap<u64, (Action, bool)>,
+    /// Every node that has been started.
     machines: BTreeMap<Node, Arc<Machine>>,
+    /// The number of nodes that founded the cluster.
+    initial_size: u16,
+    /// The nodes that have left the cluster, and never start again.
+    retired: BTreeSet<Node>,
+    /// The tasks that kill them.
+    retirements: JoinSet<()>,
     log_settings: Arc<LogSettings>,
     /// Generates the nodes' seeds.
     rng: ChaCha8Rng,
@@ -60,33 +75,31 @@ impl<E: Embedded> EmbeddedCluster<E> {
         logging: Logging,
     ) -> Result<Box<dyn Cluster>, SystemError> {
         let all: BTreeSet<Node> = Node::first(plan.nodes).collect();
-        let mut links = match simulation {
-            Some(_) => Links::empty(),
-            None => Links::open(all.clone()).await?,
-        };
-        let mut link_seeds = stream(plan.seed, Stream::Network);
-        let pairs = all.iter().flat_map(|from| all.iter().map(|to| (*from, *to)));
-        let open = |pair| (pair, Mutex::new(links.message_link(pair, link_seeds.random())));
-        let nodes =
-            Arc::new(Nodes { processes: Mutex::default(), links: pairs.map(open).collect() });
+        let nodes = Arc::new(Nodes { processes: Mutex::default(), links: Mutex::default() });
         // Clients call nodes directly.
         let endpoints = all.iter().map(|&node| Endpoint { node, address: NO_ADDRESS }).collect();
         let log_settings =
             Arc::new(LogSettings::new(directory.clone(), logging, simulation.clone()));
-        let machine = |node| Arc::new(Machine::new(node, NodeLog::new(node, &log_settings)));
+        let handle = ClusterHandle::new(Arc::new(Api::new(nodes.clone())), endpoints, plan);
         let mut cluster = EmbeddedCluster::<E> {
-            handle: ClusterHandle::new(Arc::new(Api(nodes.clone())), endpoints, plan),
+            operator: Operator::new(handle.clone(), nodes.clone()),
+            handle,
             nodes,
-            links,
+            links: Links::empty(),
+            link_seeds: stream(plan.seed, Stream::Network),
             directory: directory.clone(),
             active: BTreeMap::new(),
-            machines: all.iter().map(|&node| (node, machine(node))).collect(),
+            machines: BTreeMap::new(),
+            initial_size: plan.nodes,
+            retired: BTreeSet::new(),
+            retirements: JoinSet::new(),
             log_settings,
             rng: stream(plan.seed, Stream::World),
             lives: Mutex::default(),
             bypass: Mutex::default(),
             simulation,
         };
+        cluster.add_machines(&all).await?;
         cluster.start(&all).await?;
         let deadline = tokio::time::Instant::now() + ELECTION_TIMEOUT;
         while !cluster.handle.is_serving().await {
@@ -115,10 +128,32 @@ impl<E: Embedded> EmbeddedCluster<E> {
         )
     }
 
-    /// Starts each of `nodes` that is down.
+    /// Gives each of the `new` nodes an empty disk, and links to and from all others.
+    async fn add_machines(&mut self, new: &BTreeSet<Node>) -> Result<(), SystemError> {
+        for &node in new {
+            let log = NodeLog::new(node, &self.log_settings);
+            self.machines.insert(node, Arc::new(Machine::new(node, self.initial_size, log)));
+            if self.simulation.is_none() {
+                self.links.add(node).await?;
+            }
+        }
+        for (&from, machine) in &self.machines {
+            let proxies: BTreeMap<Node, SocketAddr> = self.links.peers(from).collect();
+            for &to in self.machines.keys().filter(|to| new.contains(&from) || new.contains(to)) {
+                let link = self.links.message_link((from, to), self.link_seeds.random());
+                lock(&self.nodes.links).insert((from, to), Arc::new(Mutex::new(link)));
+                if to != from {
+                    lock(&machine.peers).insert(to, *proxies.get(&to).unwrap_or(&NO_ADDRESS));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Starts each of `nodes` that is down, unless it is retired.
     async fn start(&mut self, nodes: &BTreeSet<Node>) -> Result<(), SystemError> {
         for &node in nodes {
-            if self.nodes.target(node).is_none() {
+            if self.nodes.target(node).is_none() && !self.retired.contains(&node) {
                 let failed =
                     |source| SystemError::Other { what: format!("cannot start {node}"), source };
                 let process = self.start_node(node).await.map_err(failed)?;
@@ -130,23 +165,24 @@ impl<E: Embedded> EmbeddedCluster<E> {
 
     async fn start_node(&mut self, node: Node) -> Result<Process<E>, StartError> {
         let data = self.directory.node(&node.to_string()).join("data");
+        let occasion = if data.exists() { "again" } else { "as a new member" };
         std::fs::create_dir_all(&data)?;
         let machine = self.machines.get(&node).ok_or("it is not in the cluster")?.clone();
+        let mut peers = lock(&machine.peers).clone();
+        peers.retain(|peer, _| peer.0 <= self.initial_size);
         let nodes: Arc<dyn Any + Send + Sync> = self.nodes.clone();
         let context = NodeContext::new(machine, self.rng.random(), Arc::downgrade(&nodes));
         lock(&self.lives).push(context.clone());
         let runtime = Arc::new(NodeRuntime::new(context, self.simulation.is_some())?);
         let setup = if let Some(simulation) = &self.simulation {
             simulation.add(&runtime);
-            let others = self.machines.keys().filter(|other| **other != node);
-            let peers = others.map(|peer| (*peer, NO_ADDRESS)).collect();
             Setup { node, address: NO_ADDRESS, peers, data }
         } else {
             let address = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?;
             self.links.set_upstream(node, address);
             let _entered = runtime.tokio().enter();
             lock(&self.bypass).add(node, address, RuntimeSockets::of_current_runtime());
-            Setup { node, address, peers: self.links.peers(node).collect(), data }
+            Setup { node, address, peers, data }
         };
         let starting = runtime.tokio().spawn(async { E::start(setup).await });
         // In real time, another program may have taken the port, or a thread may still hold a lock.
@@ -155,7 +191,7 @@ impl<E: Embedded> EmbeddedCluster<E> {
         }
         let Ok(started) = tokio::time::timeout(RESTART_TIMEOUT, starting).await else {
             let message = format!(
-                "{node} hangs when it starts again: `start` has not returned for {} s, and must not \
+                "{node} hangs when it starts {occasion}: `start` has not returned for {} s, and must not \
                  wait for other nodes",
                 RESTART_TIMEOUT.as_secs()
             );
@@ -165,24 +201,29 @@ impl<E: Embedded> EmbeddedCluster<E> {
         let started = started?;
         if let Err(error) = &started {
             let log = &runtime.context.machine.log;
-            log.write_crash(format_args!("cannot start again: {error}"));
+            log.write_crash(format_args!("cannot start {occasion}: {error}"));
             // The second line identifies the crash, as in a process's log.
             runtime
                 .context
-                .set_crash(&format!("cannot start again: {error}\nfatal error: {error}"));
+                .set_crash(&format!("cannot start {occasion}: {error}\nfatal error: {error}"));
         }
         Ok(Process { runtime, node: Arc::new(started?) })
     }
 
     async fn kill(&self, nodes: &BTreeSet<Node>) {
+        for process in self.take_down(nodes) {
+            process.kill().await;
+        }
+    }
+
+    /// Makes `nodes` unreachable, and returns the processes of those that were up.
+    fn take_down(&self, nodes: &BTreeSet<Node>) -> Vec<Process<E>> {
         let remove = |node| lock(&self.nodes.processes).remove(node);
         let killed: Vec<_> = nodes.iter().filter_map(remove).collect();
         // No node may outlive another long enough to react to its end.
         killed.iter().for_each(|process| process.runtime.context.kill());
         nodes.iter().for_each(|node| lock(&self.bypass).remove(*node));
-        for process in killed {
-            process.kill().await;
-        }
+        killed
     }
 
     /// Returns the traffic that the link faults have affected, or none if traffic can bypass them.
@@ -238,6 +279,13 @@ impl<E: Embedded> EmbeddedCluster<E> {
                 self.kill(nodes).await;
             }
             Action::Restart(nodes) => self.start(nodes).await?,
+            Action::Add(nodes) => {
+                self.add_machines(nodes).await?;
+                for &node in nodes {
+                    self.handle.members.add_joining(Endpoint { node, address: NO_ADDRESS });
+                }
+                self.start(nodes).await?;
+            }
             Action::Node(NodeFault::Pause, nodes) => {
                 applied.took_effect = is_any_up(nodes);
                 lock(processes)
@@ -274,7 +322,7 @@ impl<E: Embedded> Cluster for EmbeddedCluster<E> {
     }
 
     fn leader(&self) -> BoxFuture<'_, Option<Leader>> {
-        Box::pin(async { self.handle.leader(&BTreeSet::new()).await })
+        Box::pin(self.operator.leader())
     }
 
     fn apply<'a>(
@@ -327,9 +375,32 @@ impl<E: Embedded> Cluster for EmbeddedCluster<E> {
         Box::pin(async { self.handle.settled(nodes, &BTreeSet::new()).await })
     }
 
-    fn stop(self: Box<Self>) -> BoxFuture<'static, ()> {
+    fn admin(&self, action: &str, node: Node) -> BoxFuture<'static, Result<String, String>> {
+        self.handle.admin(action, node)
+    }
+
+    fn members(&self) -> BoxFuture<'_, Vec<Member>> {
+        Box::pin(self.operator.members())
+    }
+
+    fn order(&self, node: Node, task: Task) -> BoxFuture<'static, Reply> {
+        self.operator.request(node, task)
+    }
+
+    fn note(&mut self, change: Membership) {
+        self.operator.note(change);
+        if let Membership::Retired(node) = change {
+            self.retired.insert(node);
+            for process in self.take_down(&[node].into()) {
+                self.retirements.spawn(process.kill());
+            }
+        }
+    }
+
+    fn stop(mut self: Box<Self>) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             self.kill(&self.machines.keys().copied().collect()).await;
+            while self.retirements.join_next().await.is_some() {}
             self.simulation.iter().for_each(|simulation| simulation.end());
         })
     }

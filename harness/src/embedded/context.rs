@@ -7,6 +7,7 @@ use std::backtrace::{Backtrace, BacktraceStatus};
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
+use std::net::SocketAddr;
 use std::panic::{self, AssertUnwindSafe, PanicHookInfo};
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, Once, OnceLock, Weak};
@@ -28,15 +29,26 @@ pub(super) struct Machine {
     pub(super) node: Node,
     /// The values of [`Setup::disk`](super::Setup::disk), by name.
     pub(super) disks: Mutex<BTreeMap<String, Arc<dyn Any + Send + Sync>>>,
+    /// The number of nodes that founded the cluster.
+    pub(super) initial_size: u16,
+    /// The addresses of the node's proxies.
+    pub(super) peers: Mutex<BTreeMap<Node, SocketAddr>>,
     pub(super) log: Arc<NodeLog>,
     /// Passes events to `log`.
     dispatch: Dispatch,
 }
 
 impl Machine {
-    pub(super) fn new(node: Node, log: NodeLog) -> Self {
+    pub(super) fn new(node: Node, initial_size: u16, log: NodeLog) -> Self {
         let log = Arc::new(log);
-        Machine { node, disks: Mutex::default(), dispatch: Dispatch::new(log.clone()), log }
+        Machine {
+            node,
+            disks: Mutex::default(),
+            initial_size,
+            peers: Mutex::default(),
+            dispatch: Dispatch::new(log.clone()),
+            log,
+        }
     }
 }
 

@@ -11,6 +11,7 @@
 //! | `pause` | the node's runtime is blocked; threads that the store has started keep running |
 //! | `kill` | the runtime is dropped, which cancels all tasks at their await points; destructors do run |
 
+mod admin;
 mod bypass;
 mod cluster;
 mod context;
@@ -19,6 +20,7 @@ mod log;
 mod network;
 mod nodes;
 mod runtime;
+mod session;
 mod tested;
 mod turn;
 mod virtual_time;
@@ -45,10 +47,11 @@ use cluster::EmbeddedCluster;
 use context::NodeContext;
 use log::Logging;
 pub use network::Network;
+pub use session::Session;
 #[doc(hidden)]
 pub use tested::{TestSettings, TestedStore};
 
-/// An error from starting a node.
+/// An error from starting a node, or from an admin action.
 pub type StartError = Box<dyn std::error::Error + Send + Sync>;
 
 /// A running node of a store.
@@ -65,6 +68,12 @@ pub trait Embedded: Send + Sync + Sized + 'static {
     /// The time after which a lost leader has certainly been replaced. Faults are timed by it, and a
     /// majority gets ten times as long to accept a write.
     const ELECTION_TIME: Option<Duration> = None;
+    /// The actions that [`Self::admin`] supports: `add` with `remove`, `transfer`, and any of the
+    /// store's own, such as `snapshot`.
+    const ADMIN_ACTIONS: &[&str] = &[];
+    /// Whether an update takes effect at most once, however often its [`Session`] sends it. Clients then
+    /// resend an update after [`Attempt::Unsure`].
+    const RETRIES_SAFE: bool = false;
 
     /// Starts a node, for the first time or after a crash. Must not wait for other nodes.
     fn start(setup: Setup) -> impl Future<Output = Result<Self, StartError>> + Send;
@@ -83,6 +92,22 @@ pub trait Embedded: Send + Sync + Sized + 'static {
     fn applied(&self) -> Option<u64> {
         None
     }
+
+    /// Performs one of [`Self::ADMIN_ACTIONS`].
+    ///
+    /// `add`, `remove` and `transfer` run on the leader, and `node` is the one that joins, leaves or
+    /// takes over. They are repeated after an error, and may overlap. A change of members must return
+    /// `Ok` only once it is committed. For any other action, `node` is this node.
+    ///
+    /// # Errors
+    /// An error means that the outcome is unknown. It is logged, and is no violation.
+    fn admin(
+        &self,
+        action: &str,
+        node: Node,
+    ) -> impl Future<Output = Result<(), StartError>> + Send {
+        async move { panic!("cannot perform `{action}` for {node}; implement `Embedded::admin`") }
+    }
 }
 
 /// The parameters for starting a node.
@@ -92,8 +117,8 @@ pub struct Setup {
     pub node: Node,
     /// The address on which a node that uses TCP must listen for its peers.
     pub address: SocketAddr,
-    /// The address of the proxy through which this node reaches each peer. Every node has its own
-    /// proxies, so a node must not pass these addresses to other nodes.
+    /// The address of the proxy through which this node reaches each initial member. Every node has its
+    /// own proxies, so a node must not pass these addresses to other nodes.
     pub peers: BTreeMap<Node, SocketAddr>,
     /// The node's data directory, which survives crashes.
     pub data: PathBuf,
@@ -102,10 +127,22 @@ pub struct Setup {
 /// All methods but [`nodes`](Self::nodes) panic unless they are called by a task of the node, such as
 /// [`Embedded::start`].
 impl Setup {
-    /// Returns all nodes in order, including this one.
+    /// Returns the initial members and this node, in order.
     pub fn nodes(&self) -> impl Iterator<Item = Node> + use<> {
         let all: BTreeSet<Node> = self.peers.keys().copied().chain([self.node]).collect();
         all.into_iter()
+    }
+
+    /// Returns the nodes that found the cluster, in order. Any other node joins by the
+    /// [admin action](Embedded::admin) `add`.
+    pub fn initial_members(&self) -> impl Iterator<Item = Node> + use<> {
+        Node::first(context().machine.initial_size)
+    }
+
+    /// Returns the address of this node's proxy for `node`, if that has been started. Unlike
+    /// [`peers`](Self::peers), it knows the nodes that were added to the cluster.
+    pub fn peer(&self, node: Node) -> Option<SocketAddr> {
+        lock(&context().machine.peers).get(&node).copied()
     }
 
     /// Returns a seed for the node's random numbers. It depends on the run's seed, and differs for
@@ -169,19 +206,31 @@ impl<E: Embedded> System for InProcess<E> {
     }
 
     fn profile(&self, _nodes: u16) -> Result<Profile, Unsuitable> {
-        let faults = [FaultKind::Partition, FaultKind::Link, FaultKind::Pause, FaultKind::Kill];
+        admin::check_actions::<E>()?;
+        let changes_members = E::ADMIN_ACTIONS.contains(&admin::ADD);
+        let mut faults: BTreeSet<FaultKind> =
+            [FaultKind::Partition, FaultKind::Link, FaultKind::Pause, FaultKind::Kill].into();
+        faults.extend(changes_members.then_some(FaultKind::Membership));
         Ok(Profile {
             name: self.name(),
             functions: E::FUNCTIONS,
-            faults: FaultKinds(faults.into()),
+            faults: FaultKinds(faults),
             guarantees: Guarantees::linearizable(),
             has_leader: E::HAS_LEADER,
-            changes_members: false,
-            hands_over: false,
-            retries_safe: false,
+            changes_members,
+            hands_over: E::ADMIN_ACTIONS.contains(&admin::TRANSFER),
+            retries_safe: E::RETRIES_SAFE,
             survives_disk_loss: false,
             trusts_clocks: false,
         })
+    }
+
+    fn admin_actions(&self) -> Vec<String> {
+        admin::own_actions::<E>()
+    }
+
+    fn rejects_repeated_orders(&self) -> bool {
+        true
     }
 
     fn properties(&self) -> Properties {

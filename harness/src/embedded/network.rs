@@ -96,7 +96,8 @@ impl<E: Embedded> Network<E> {
             tokio::spawn(async move {
                 let Some((result, nodes)) = task.join().await.zip(nodes.upgrade()) else { return };
                 let envelope = Envelope::new("response", &callee, caller.node, place);
-                lock(&nodes.links[&(to, caller.node)]).send_unordered(move || {
+                let Some(link) = nodes.link(to, caller.node) else { return };
+                lock(&link).send_unordered(move || {
                     if !caller.is_killed() {
                         envelope.open(&caller);
                     }
@@ -121,7 +122,7 @@ impl<E: Embedded> Network<E> {
         deliver: impl FnOnce(Target<E>) + Send + 'static,
     ) {
         let Some(nodes) = self.nodes.upgrade().filter(|_| !self.sender.is_killed()) else { return };
-        let Some(link) = nodes.links.get(&(self.sender.node, envelope.to)) else { return };
+        let Some(link) = nodes.link(self.sender.node, envelope.to) else { return };
         let receivers = self.nodes.clone();
         let arrive = move || {
             if let Some(target) = receivers.upgrade().and_then(|nodes| nodes.target(envelope.to)) {
@@ -129,7 +130,7 @@ impl<E: Embedded> Network<E> {
                 deliver(target);
             }
         };
-        send(&mut lock(link), Box::new(arrive));
+        send(&mut lock(&link), Box::new(arrive));
     }
 }
 

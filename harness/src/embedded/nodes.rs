@@ -1,6 +1,7 @@
 //! The nodes that are up, as clients and other nodes reach them.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -10,13 +11,14 @@ use crate::system::{BoxFuture, SystemError};
 use rashomon_nemesis::{MessageLink, Node};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc::UnboundedSender;
-use tokio::task::JoinHandle;
+use tokio::task::{AbortHandle, JoinHandle};
 use tokio::time::Instant;
 use tracing::Level;
 
+use super::admin::Call;
 use super::context::NodeContext;
 use super::runtime::{Message, NodeRuntime};
-use super::{Embedded, lock};
+use super::{Embedded, Session, lock};
 use crate::client::{
     Connection, DatabaseApi, Endpoint, Endpoints, NODE_DOWN, NodeStatus, NotServing, SessionKind,
     StatusResult, TIMEOUT,
@@ -88,6 +90,10 @@ pub(super) struct NodeTask<T> {
 }
 
 impl<T> NodeTask<T> {
+    pub(super) fn abort_handle(&self) -> AbortHandle {
+        self.handle.abort_handle()
+    }
+
     /// Returns the task's result, or `None` if it panics or its node is killed.
     pub(super) async fn join(&mut self) -> Option<T> {
         // A runtime drops its tasks in an order that depends on their IDs, which all threads share.
@@ -108,10 +114,17 @@ impl<T> NodeTask<T> {
 pub(super) struct Nodes<E> {
     pub(super) processes: Mutex<BTreeMap<Node, Process<E>>>,
     /// The links for messages, by sender and receiver. Each node also has one to itself.
-    pub(super) links: BTreeMap<(Node, Node), Mutex<MessageLink>>,
+    pub(super) links: Mutex<BTreeMap<(Node, Node), SharedLink>>,
 }
 
+type SharedLink = Arc<Mutex<MessageLink>>;
+
 impl<E> Nodes<E> {
+    /// Returns the link between two nodes, if both have ever been started.
+    pub(super) fn link(&self, from: Node, to: Node) -> Option<SharedLink> {
+        lock(&self.links).get(&(from, to)).cloned()
+    }
+
     /// Returns `node`, unless it is down.
     pub(super) fn target(&self, node: Node) -> Option<Target<E>> {
         lock(&self.processes).get(&node).map(|Process { runtime, node }| Target {
@@ -125,16 +138,24 @@ impl<E> Nodes<E> {
 }
 
 /// The clients' view of the nodes.
-pub(super) struct Api<E>(pub(super) Arc<Nodes<E>>);
+pub(super) struct Api<E> {
+    nodes: Arc<Nodes<E>>,
+    /// The number of clients so far.
+    sessions: AtomicU64,
+}
 
 impl<E: Embedded> Api<E> {
+    pub(super) fn new(nodes: Arc<Nodes<E>>) -> Self {
+        Api { nodes, sessions: AtomicU64::new(0) }
+    }
+
     /// Returns the status that `read` finds at `node`.
     fn query(
         &self,
         node: Node,
         read: impl FnOnce(&E) -> NodeStatus,
     ) -> BoxFuture<'_, StatusResult> {
-        let running = self.0.target(node).filter(|target| !target.is_paused);
+        let running = self.nodes.target(node).filter(|target| !target.is_paused);
         let status = running.and_then(|target| {
             // In virtual time, each runtime has its own clock.
             let _entered = target.runtime.enter();
@@ -166,7 +187,24 @@ impl<E: Embedded> DatabaseApi for Api<E> {
         _home: Endpoint,
         _endpoints: &Endpoints,
     ) -> Result<Box<dyn Connection>, SystemError> {
-        Ok(Box::new(Api(self.0.clone())))
+        let session = Session::new(self.sessions.fetch_add(1, Ordering::Relaxed) + 1);
+        Ok(Box::new(ClientConnection { nodes: self.nodes.clone(), session }))
+    }
+
+    fn admin<'a>(
+        &'a self,
+        action: &'a str,
+        at: Endpoint,
+        _endpoints: &'a Endpoints,
+    ) -> BoxFuture<'a, Result<String, String>> {
+        Box::pin(async move {
+            let target = self.nodes.target(at.node).ok_or(NODE_DOWN)?;
+            Call::start(target, action, at.node).result().await.map(|()| "done".into())
+        })
+    }
+
+    fn retries_safe(&self) -> bool {
+        E::RETRIES_SAFE
     }
 
     fn has_log_position(&self, _status: &NodeStatus) -> bool {
@@ -178,7 +216,16 @@ impl<E: Embedded> DatabaseApi for Api<E> {
     }
 }
 
-impl<E: Embedded> Connection for Api<E> {
+struct ClientConnection<E> {
+    nodes: Arc<Nodes<E>>,
+    session: Session,
+}
+
+impl<E: Embedded> Connection for ClientConnection<E> {
+    fn begin(&mut self) {
+        self.session.begin_request();
+    }
+
     fn session(&mut self, _endpoint: Endpoint) -> SessionKind {
         SessionKind::AtNode
     }
@@ -190,17 +237,22 @@ impl<E: Embedded> Connection for Api<E> {
         timeout: Duration,
     ) -> BoxFuture<'a, Attempt> {
         Box::pin(async move {
-            let Some(target) = self.0.target(endpoint.node) else {
+            let Some(target) = self.nodes.target(endpoint.node) else {
                 return Attempt::Elsewhere { leader: None, why: NODE_DOWN.into() };
             };
-            let sent = Instant::now();
             let request = operation.clone();
-            let mut task = target.spawn(async move |node| node.perform(&request).await);
+            let session = self.session.clone();
+            let mut task = target.spawn(async move |node| {
+                // A node that is paused has not begun to work on the operation.
+                let began = Instant::now();
+                let attempt = session.scope(async { node.perform(&request).await }).await;
+                (attempt, began.elapsed())
+            });
             let result = tokio::time::timeout(timeout, task.join()).await;
             task.handle.abort();
             match result {
-                Ok(Some(attempt)) => {
-                    log_attempt(&task.context, operation, &attempt, sent);
+                Ok(Some((attempt, duration))) => {
+                    log_attempt(&task.context, operation, &attempt, duration);
                     attempt
                 }
                 Ok(None) => Attempt::Unsure("the node was killed, or panicked".into()),
@@ -210,15 +262,20 @@ impl<E: Embedded> Connection for Api<E> {
     }
 }
 
-/// Logs the result of `operation`, which was `sent` to the node of `context`. A late redirect of an update
+/// Logs the result of `operation`, which took the node of `context` this `duration`. A late redirect of an update
 /// gets a higher level, because the node may have proposed it meanwhile.
-fn log_attempt(context: &NodeContext, operation: &Operation, attempt: &Attempt, sent: Instant) {
+fn log_attempt(
+    context: &NodeContext,
+    operation: &Operation,
+    attempt: &Attempt,
+    duration: Duration,
+) {
     let is_redirect = matches!(attempt, Attempt::Elsewhere { .. }) && !operation.is_read();
-    let is_late = is_redirect && sent.elapsed() >= LATE_REDIRECT;
+    let is_late = is_redirect && duration >= LATE_REDIRECT;
     let level = if is_late { Level::INFO } else { Level::DEBUG };
     let log = &context.machine.log;
     if log.is_enabled(LOG_TARGET, level) {
-        let time = sent.elapsed().as_millis();
+        let time = duration.as_millis();
         let remark = if is_late { "; the client may send it again" } else { "" };
         let text = format!("`perform` of {operation} returned {attempt:?} after {time} ms{remark}");
         log.write(level, format_args!("{LOG_TARGET}: {text}"));

@@ -132,6 +132,14 @@ impl<E: Embedded> System for TestedStore<E> {
         self.store.profile(nodes)
     }
 
+    fn admin_actions(&self) -> Vec<String> {
+        self.store.admin_actions()
+    }
+
+    fn rejects_repeated_orders(&self) -> bool {
+        self.store.rejects_repeated_orders()
+    }
+
     fn properties(&self) -> Properties {
         let mut properties =
             self.settings.properties.clone().surviving_minority(E::SURVIVES_MINORITY);

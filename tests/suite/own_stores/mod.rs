@@ -24,6 +24,7 @@ mod restarts;
 mod retries;
 #[cfg(target_os = "linux")]
 mod runtime;
+mod rust_admin;
 mod rust_test_output;
 mod rust_tests;
 mod rust_virtual_time;

@@ -222,7 +222,8 @@ impl FaultScheduler {
     fn can_oblige(&self) -> bool {
         let failovers = &self.failovers;
         // After an abandoned change, the nodes may count other members than the run does.
-        let is_in_doubt = failovers.has_lasting_fault || self.counts.given_up > 0;
+        let has_abandoned_change = self.counts.given_up > 0 || !self.in_doubt.is_empty();
+        let is_in_doubt = failovers.has_lasting_fault || has_abandoned_change;
         failovers.is_enforced && !failovers.has_unknown_routes && !is_in_doubt
     }
 
