@@ -2,6 +2,7 @@
 
 #[path = "../map/mod.rs"]
 mod map;
+mod sessions;
 mod storage;
 
 use std::{collections::BTreeMap, sync::Arc};
@@ -9,11 +10,12 @@ use std::{collections::BTreeMap, sync::Arc};
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, v2::RaftNetworkV2};
 use openraft::raft::{AppendEntriesRequest, AppendResult, SnapshotResponse};
-use openraft::raft::{VoteRequest, VoteResponse};
+use openraft::raft::{TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse};
 use openraft::type_config::alias::{SnapshotOf, VoteOf};
-use openraft::{BasicNode, Raft, ReadPolicy};
+use openraft::{BasicNode, ChangeMembers, Raft, ReadPolicy};
 use rashomon::prelude::*;
-use storage::{Log, Map, StateMachine, Types};
+use sessions::{Command, Data};
+use storage::{Log, StateMachine, Types};
 
 rashomon::virtual_std!();
 
@@ -30,6 +32,8 @@ struct Store {
 impl Embedded for Store {
     const NAME: &str = "openraft";
     const SURVIVES_MINORITY: bool = true;
+    const ADMIN_ACTIONS: &[&str] = &["add", "remove", "transfer", "snapshot"];
+    const RETRIES_SAFE: bool = true;
 
     async fn start(setup: Setup) -> Result<Self, StartError> {
         let log = Log(setup.disk("log"));
@@ -38,7 +42,7 @@ impl Embedded for Store {
         let config = Arc::new(storage::config());
         let raft = Raft::new(setup.node.0, config, link, log, state.clone()).await?;
         if setup.node == Node(1) && !raft.is_initialized().await? {
-            let members = setup.nodes().map(|node| (node.0, BasicNode::default()));
+            let members = setup.initial_members().map(|node| (node.0, BasicNode::default()));
             raft.initialize(members.collect::<BTreeMap<_, _>>()).await?;
         }
         Ok(Store { raft, state })
@@ -53,7 +57,7 @@ impl Embedded for Store {
             let confirmed = self.raft.ensure_linearizable(ReadPolicy::ReadIndex).await;
             confirmed.map(|_| self.state.read(operation)).map_err(|error| error.to_string())
         } else {
-            let written = self.raft.client_write(operation.clone()).await;
+            let written = self.raft.client_write(Command::of(operation)).await;
             written.map(|response| response.data).map_err(|error| error.to_string())
         };
         result.unwrap_or_else(Attempt::Unsure)
@@ -65,6 +69,25 @@ impl Embedded for Store {
 
     fn applied(&self) -> Option<u64> {
         self.state.applied()
+    }
+
+    async fn admin(&self, action: &str, node: Node) -> Result<(), StartError> {
+        let raft = &self.raft;
+        match action {
+            "add" => {
+                raft.add_learner(node.0, BasicNode::default(), true).await?;
+                raft.change_membership(ChangeMembers::AddVoterIds([node.0].into()), false).await?;
+            }
+            "remove" => {
+                raft.change_membership(ChangeMembers::RemoveVoters([node.0].into()), false).await?;
+                // The node may have been only a learner.
+                raft.change_membership(ChangeMembers::RemoveNodes([node.0].into()), false).await?;
+            }
+            "transfer" => raft.trigger().transfer_leader(node.0).await?,
+            "snapshot" => raft.trigger().snapshot().await?,
+            _ => unreachable!("it is not in `ADMIN_ACTIONS`"),
+        }
+        Ok(())
     }
 }
 
@@ -84,7 +107,7 @@ impl RaftNetworkFactory<Types> for Link {
 }
 
 impl RaftNetworkV2<Types> for Link {
-    type SnapshotData = Map;
+    type SnapshotData = Data;
 
     async fn append_entries(
         &mut self,
@@ -106,13 +129,22 @@ impl RaftNetworkV2<Types> for Link {
     async fn full_snapshot(
         &mut self,
         vote: VoteOf<Types>,
-        snapshot: SnapshotOf<Types, Map>,
+        snapshot: SnapshotOf<Types, Data>,
         _: impl Future<Output = ReplicationClosed>,
         _: RPCOption,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
         let install =
             async move |peer: Arc<Store>| peer.raft.install_full_snapshot(vote, snapshot).await;
         Ok(flatten(self.network.call(self.to, install).await)?)
+    }
+
+    async fn transfer_leader(
+        &mut self,
+        request: TransferLeaderRequest<Types>,
+        _: RPCOption,
+    ) -> Rpc<TransferLeaderResponse<Types>> {
+        let transfer = async |peer: Arc<Store>| peer.raft.handle_transfer_leader(request).await;
+        Ok(flatten(self.network.call(self.to, transfer).await)?)
     }
 }
 

@@ -16,9 +16,9 @@ use openraft::{
 };
 use rashomon::prelude::{Attempt, Operation};
 
-pub use crate::map::Map;
+use crate::sessions::{Command, Data};
 
-openraft::declare_raft_types!(pub Types: D = Operation, R = Attempt, NodeId = u16);
+openraft::declare_raft_types!(pub Types: D = Command, R = Attempt, NodeId = u16);
 
 /// Returns settings with frequent snapshots, so that a node that falls behind installs one.
 pub fn config() -> Config {
@@ -95,12 +95,12 @@ impl RaftLogStorage<Types> for Log {
 #[derive(Clone, Default)]
 pub struct State {
     meta: SnapshotMetaOf<Types>,
-    map: Map,
+    data: Data,
 }
 
 impl State {
-    fn into_snapshot(self) -> SnapshotOf<Types, Map> {
-        SnapshotOf::<Types, Map> { meta: self.meta, snapshot: self.map }
+    fn into_snapshot(self) -> SnapshotOf<Types, Data> {
+        SnapshotOf::<Types, Data> { meta: self.meta, snapshot: self.data }
     }
 }
 
@@ -121,14 +121,14 @@ impl StateMachine {
     }
 
     pub fn read(&self, operation: &Operation) -> Attempt {
-        self.current.lock().unwrap().map.apply(operation)
+        self.current.lock().unwrap().data.map.apply(operation)
     }
 }
 
 impl RaftSnapshotBuilder<Types> for StateMachine {
-    type SnapshotData = Map;
+    type SnapshotData = Data;
 
-    async fn build_snapshot(&mut self) -> io::Result<SnapshotOf<Types, Map>> {
+    async fn build_snapshot(&mut self) -> io::Result<SnapshotOf<Types, Data>> {
         let state = self.current.lock().unwrap().clone();
         *self.snapshot.lock().unwrap() = Some(state.clone());
         Ok(state.into_snapshot())
@@ -136,7 +136,7 @@ impl RaftSnapshotBuilder<Types> for StateMachine {
 }
 
 impl RaftStateMachine<Types> for StateMachine {
-    type SnapshotData = Map;
+    type SnapshotData = Data;
     type SnapshotBuilder = Self;
 
     async fn applied_state(
@@ -156,7 +156,7 @@ impl RaftStateMachine<Types> for StateMachine {
             let mut outcome = Attempt::Refused("not an operation".into());
             match entry.payload {
                 EntryPayload::Blank => {}
-                EntryPayload::Normal(operation) => outcome = state.map.apply(&operation),
+                EntryPayload::Normal(command) => outcome = state.data.apply(&command),
                 EntryPayload::Membership(members) => {
                     state.meta.last_membership =
                         StoredMembershipOf::<Types>::new(Some(entry.log_id), members);
@@ -173,14 +173,18 @@ impl RaftStateMachine<Types> for StateMachine {
         self.clone()
     }
 
-    async fn install_snapshot(&mut self, meta: &SnapshotMetaOf<Types>, map: Map) -> io::Result<()> {
-        let state = State { meta: meta.clone(), map };
+    async fn install_snapshot(
+        &mut self,
+        meta: &SnapshotMetaOf<Types>,
+        data: Data,
+    ) -> io::Result<()> {
+        let state = State { meta: meta.clone(), data };
         *self.snapshot.lock().unwrap() = Some(state.clone());
         *self.current.lock().unwrap() = state;
         Ok(())
     }
 
-    async fn get_current_snapshot(&mut self) -> io::Result<Option<SnapshotOf<Types, Map>>> {
+    async fn get_current_snapshot(&mut self) -> io::Result<Option<SnapshotOf<Types, Data>>> {
         Ok(self.snapshot.lock().unwrap().clone().map(State::into_snapshot))
     }
 }

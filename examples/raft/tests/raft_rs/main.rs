@@ -7,7 +7,8 @@ mod storage;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use raft::{Config, RawNode, StateRole, eraftpb::Message};
+use raft::eraftpb::{ConfChange, ConfChangeType, Message};
+use raft::{Config, RawNode, StateRole};
 use rashomon::prelude::*;
 use storage::{Disk, StateMachine};
 
@@ -41,14 +42,30 @@ impl Store {
     fn receive(&self, message: Message) -> raft::Result<()> {
         self.step(|raft, _| raft.step(message))
     }
+
+    async fn change_members(
+        &self,
+        change_type: ConfChangeType,
+        node: Node,
+    ) -> Result<(), StartError> {
+        let change = ConfChange { change_type, node_id: node.0.into(), ..ConfChange::default() };
+        self.step(|raft, machine| machine.propose(|id| raft.propose_conf_change(id, change)))
+            .await?;
+        // A node uses the new members only once it learns of the commit, which the next entry ensures.
+        self.step(|raft, machine| machine.propose(|id| raft.propose(id, Vec::new()))).await?;
+        Ok(())
+    }
 }
 
 impl Embedded for Store {
     const NAME: &str = "raft-rs";
     const SURVIVES_MINORITY: bool = true;
+    const ADMIN_ACTIONS: &[&str] = &["add", "remove", "transfer", "snapshot"];
 
     async fn start(setup: Setup) -> Result<Self, StartError> {
-        let disk = Disk::open(setup.disk("raft"), setup.nodes().map(|node| node.0.into()));
+        // A node that joins learns of itself from the log, or from a snapshot.
+        let founders = setup.initial_members().map(|node| node.0.into());
+        let disk = Disk::open(setup.disk("raft"), founders);
         let machine = StateMachine::recover(&disk, setup.seed());
         let config = Config {
             applied: machine.applied,
@@ -85,5 +102,16 @@ impl Embedded for Store {
 
     fn applied(&self) -> Option<u64> {
         Some(self.state.lock().unwrap().1.applied)
+    }
+
+    async fn admin(&self, action: &str, node: Node) -> Result<(), StartError> {
+        match action {
+            "add" => self.change_members(ConfChangeType::AddNode, node).await?,
+            "remove" => self.change_members(ConfChangeType::RemoveNode, node).await?,
+            "transfer" => self.step(|raft, _| raft.transfer_leader(node.0.into())),
+            "snapshot" => self.step(|raft, machine| raft.store().compact(machine)),
+            _ => unreachable!("it is not in `ADMIN_ACTIONS`"),
+        }
+        Ok(())
     }
 }

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use raft::eraftpb::{ConfState, Entry, Message, Snapshot};
+use protobuf::Message as _;
+use raft::eraftpb::{ConfChange, ConfState, Entry, EntryType, Message, Snapshot};
 use raft::storage::MemStorage;
-use raft::{GetEntriesContext, RaftState, RawNode, ReadState, Ready, Storage};
-use rashomon::prelude::{Attempt, Operation};
+use raft::{GetEntriesContext, RaftState, RawNode, ReadState, Ready, StateRole, Storage};
+use rashomon::prelude::{Attempt, Operation, Value};
 use tokio::sync::oneshot;
 
 use crate::map::Map;
@@ -19,15 +20,17 @@ pub fn handle_ready(raft: &mut RawNode<Disk>, machine: &mut StateMachine) -> Vec
     let mut ready = raft.ready();
     raft.store().save(&ready);
     machine.install(ready.snapshot());
-    machine.apply(ready.take_committed_entries());
+    machine.apply(raft, ready.take_committed_entries());
     machine.reads.extend(ready.take_read_states());
     let messages = [ready.take_messages(), ready.take_persisted_messages()].concat();
     let mut rest = raft.advance(ready);
     raft.store().save_commit(rest.commit_index());
-    machine.apply(rest.take_committed_entries());
+    machine.apply(raft, rest.take_committed_entries());
     raft.advance_apply();
     machine.answer_reads();
-    raft.store().compact(machine);
+    if machine.applied >= raft.store().first_index().unwrap() + SNAPSHOT_INTERVAL {
+        raft.store().compact(machine);
+    }
     [messages, rest.take_messages()].concat()
 }
 
@@ -50,7 +53,9 @@ pub struct Disk(Arc<Data>);
 
 impl Disk {
     pub fn open(data: Arc<Data>, voters: impl Iterator<Item = u64>) -> Self {
-        data.log.wl().set_conf_state(ConfState::from((voters, [])));
+        if !data.log.initial_state().unwrap().initialized() {
+            data.log.wl().set_conf_state(ConfState::from((voters, [])));
+        }
         Disk(data)
     }
 
@@ -72,10 +77,10 @@ impl Disk {
         }
     }
 
-    /// Replaces the applied entries by a snapshot of `machine`, if there are enough.
-    fn compact(&self, machine: &StateMachine) {
+    /// Replaces the applied entries by a snapshot of `machine`, if there are any.
+    pub fn compact(&self, machine: &StateMachine) {
         let log = &self.0.log;
-        if machine.applied < log.first_index().unwrap() + SNAPSHOT_INTERVAL {
+        if machine.applied < log.first_index().unwrap() {
             return;
         }
         let data = serde_json::to_vec(&machine.map.0).unwrap().into();
@@ -83,7 +88,7 @@ impl Disk {
         let metadata = snapshot.mut_metadata();
         metadata.index = machine.applied;
         metadata.term = log.term(machine.applied).unwrap();
-        metadata.set_conf_state(log.initial_state().unwrap().conf_state);
+        metadata.set_conf_state(machine.members.clone());
         // `MemStorage::compact` would forget the term of the last entry that it removes.
         let end = log.last_index().unwrap() + 1;
         let later = log.entries(machine.applied + 1, end, None, GetEntriesContext::empty(false));
@@ -131,18 +136,22 @@ impl Storage for Disk {
 #[derive(Default)]
 pub struct StateMachine {
     map: Map,
+    members: ConfState,
     pub applied: u64,
     /// Starts at a random number, so that no ID is reused by another node or after a crash.
     last_id: u64,
-    /// The operations that clients wait for, by their IDs.
-    waiting: BTreeMap<Vec<u8>, (Operation, oneshot::Sender<Attempt>)>,
+    /// The callers that wait for an entry, by its ID.
+    proposers: BTreeMap<Vec<u8>, oneshot::Sender<Attempt>>,
+    /// The reads that clients wait for, by their IDs.
+    readers: BTreeMap<Vec<u8>, (Operation, oneshot::Sender<Attempt>)>,
     /// The reads that a quorum has confirmed.
     reads: Vec<ReadState>,
 }
 
 impl StateMachine {
     pub fn recover(disk: &Disk, seed: u64) -> Self {
-        let mut machine = StateMachine { last_id: seed, ..StateMachine::default() };
+        let members = disk.initial_state().unwrap().conf_state;
+        let mut machine = StateMachine { members, last_id: seed, ..StateMachine::default() };
         machine.install(&disk.0.snapshot.lock().unwrap());
         machine
     }
@@ -153,43 +162,71 @@ impl StateMachine {
         raft: &mut RawNode<Disk>,
         operation: &Operation,
     ) -> oneshot::Receiver<Attempt> {
-        let (sender, receiver) = oneshot::channel();
-        self.last_id = self.last_id.wrapping_add(1);
-        let id = self.last_id.to_be_bytes().to_vec();
-        if operation.is_read() {
-            raft.read_index(id.clone());
-        } else if raft.propose(id.clone(), operation.to_string().into_bytes()).is_err() {
-            return receiver;
+        if !operation.is_read() {
+            return self.propose(|id| raft.propose(id, operation.to_string().into_bytes()));
         }
-        self.waiting.insert(id, (operation.clone(), sender));
+        let (sender, receiver) = oneshot::channel();
+        let id = self.next_id();
+        raft.read_index(id.clone());
+        self.readers.insert(id, (operation.clone(), sender));
         receiver
+    }
+
+    /// Calls `propose` with the ID for an entry. The receiver gets the entry's outcome, if it is applied.
+    pub fn propose(
+        &mut self,
+        propose: impl FnOnce(Vec<u8>) -> raft::Result<()>,
+    ) -> oneshot::Receiver<Attempt> {
+        let (sender, receiver) = oneshot::channel();
+        let id = self.next_id();
+        if propose(id.clone()).is_ok() {
+            self.proposers.insert(id, sender);
+        }
+        receiver
+    }
+
+    fn next_id(&mut self) -> Vec<u8> {
+        self.last_id = self.last_id.wrapping_add(1);
+        self.last_id.to_be_bytes().to_vec()
     }
 
     fn install(&mut self, snapshot: &Snapshot) {
         if !snapshot.is_empty() {
             self.map = Map(serde_json::from_slice(&snapshot.data).unwrap());
+            self.members = snapshot.get_metadata().get_conf_state().clone();
             self.applied = snapshot.get_metadata().index;
         }
     }
 
-    fn apply(&mut self, entries: Vec<Entry>) {
+    fn apply(&mut self, raft: &mut RawNode<Disk>, entries: Vec<Entry>) {
         for entry in entries {
             self.applied = entry.index;
-            // A new leader appends an empty entry.
-            if entry.data.is_empty() {
-                continue;
+            let mut outcome = Attempt::Done(Value::Nil);
+            if entry.entry_type == EntryType::EntryConfChange {
+                self.change_members(raft, &ConfChange::parse_from_bytes(&entry.data).unwrap());
+            } else if !entry.data.is_empty() {
+                outcome = self.map.apply(&str::from_utf8(&entry.data).unwrap().parse().unwrap());
             }
-            let outcome = self.map.apply(&str::from_utf8(&entry.data).unwrap().parse().unwrap());
-            if let Some((_, client)) = self.waiting.remove(&*entry.context) {
-                let _ = client.send(outcome);
+            if let Some(proposer) = self.proposers.remove(&*entry.context) {
+                let _ = proposer.send(outcome);
             }
+        }
+    }
+
+    fn change_members(&mut self, raft: &mut RawNode<Disk>, change: &ConfChange) {
+        self.members = raft.apply_conf_change(change).unwrap();
+        // A new member accepts only a snapshot that names it.
+        raft.store().compact(self);
+        // The library leaves it to its user to depose a leader that has been removed.
+        if raft.raft.state == StateRole::Leader && !self.members.voters.contains(&raft.raft.id) {
+            raft.raft.become_follower(raft.raft.term, raft::INVALID_ID);
         }
     }
 
     /// Answers the confirmed reads whose entries have been applied.
     fn answer_reads(&mut self) {
         for read in self.reads.extract_if(.., |read| read.index <= self.applied) {
-            if let Some((operation, client)) = self.waiting.remove(&read.request_ctx) {
+            if let Some((operation, client)) = self.readers.remove(&read.request_ctx) {
                 let _ = client.send(self.map.apply(&operation));
             }
         }
