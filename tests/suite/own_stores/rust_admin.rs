@@ -21,6 +21,8 @@ const FORGETS_AT_TRANSFER: u8 = 5;
 const PANICS_AT_ADD: u8 = 6;
 const LOSES_RESULTS: u8 = 7;
 const JOINS_UNNOTICED: u8 = 8;
+/// Serves nothing from a transfer until it has reached its successor.
+const WAITS_FOR_SUCCESSOR: u8 = 9;
 
 /// What the nodes of each kind of [`Baton`] have done.
 static EVENTS: Mutex<BTreeMap<u8, Vec<String>>> = Mutex::new(BTreeMap::new());
@@ -76,6 +78,7 @@ impl<const KIND: u8> Embedded for Baton<KIND> {
     const NAME: &str = "baton";
     const FUNCTIONS: &[&str] = &["read", "write"];
     const ADMIN_ACTIONS: &[&str] = &["add", "remove", "transfer", "compact"];
+    const SURVIVES_MINORITY: bool = KIND == WAITS_FOR_SUCCESSOR;
 
     async fn start(setup: Setup) -> Result<Self, StartError> {
         let is_first = setup.disk::<AtomicU64>("starts").fetch_add(1, Relaxed) == 0;
@@ -118,6 +121,15 @@ impl<const KIND: u8> Embedded for Baton<KIND> {
                 Err("deposed".into())
             }
             (JOINS_UNNOTICED, _) => Err("already a member".into()),
+            (WAITS_FOR_SUCCESSOR, "transfer") => {
+                let leadership = self.leadership.lock().unwrap().take();
+                let (network, own) = (self.setup.network::<Self>(), self.leadership.clone());
+                tokio::spawn(async move {
+                    while network.call(node, async |_| ()).await.is_err() {}
+                    *own.lock().unwrap() = leadership;
+                });
+                Ok(())
+            }
             (_, "transfer") => self.hand_over(node).await,
             _ => Ok(()),
         }
@@ -222,6 +234,20 @@ fn an_error_of_an_action_is_no_violation_but_a_panic_is() {
 fn a_transfer_that_loses_data_is_a_violation() {
     let test = with_steps::<Baton<FORGETS_AT_TRANSFER>>(2, &["transfer to n2"]).simulated();
     assert_fails(test, "VIOLATION", &["transfer"]);
+}
+
+#[test]
+fn a_majority_must_serve_after_a_transfer_to_a_node_that_is_away() {
+    let steps = [
+        "cut n3 | rest",
+        "wait 1s",
+        "transfer to n3",
+        WAIT,
+        "wait for majority within 20s",
+        "heal",
+    ];
+    let test = with_steps::<Baton<WAITS_FOR_SUCCESSOR>>(15, &steps).simulated();
+    assert_fails(test, "VIOLATION", &["n1 and n2 accepted no write", "with n3 cut off"]);
 }
 
 const ACTION_LISTS: [&[&str]; 5] =

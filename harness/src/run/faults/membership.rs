@@ -193,6 +193,11 @@ impl FaultScheduler {
             let OpenFault { id, action, done, .. } = self.open.remove(index);
             let observed = format!("{done} of {} orders carried out", Task::of(&action).len());
             out.record(fault_log::healed(id, done > 0, &observed));
+            // A transfer to a node that is away must not keep the majority from serving for long.
+            if done > 0 && matches!(action, Action::Transfer(_)) {
+                self.end_failover(out);
+                self.begin_failover(out.now);
+            }
         }
     }
 
