@@ -193,8 +193,10 @@ impl FaultScheduler {
             let OpenFault { id, action, done, .. } = self.open.remove(index);
             let observed = format!("{done} of {} orders carried out", Task::of(&action).len());
             out.record(fault_log::healed(id, done > 0, &observed));
-            // A transfer to a node that is away must not keep the majority from serving for long.
-            if done > 0 && matches!(action, Action::Transfer(_)) {
+            // A transfer to a node that is away must not keep the majority from serving for long. Without
+            // the claim, a transfer must not pass for a failover that the store has made by itself.
+            let is_transfer = matches!(action, Action::Transfer(_));
+            if done > 0 && is_transfer && self.failovers.claims_any_minority {
                 self.end_failover(out);
                 self.begin_failover(out.now);
             }
