@@ -10,6 +10,8 @@ pub(crate) mod journal;
 #[cfg(target_os = "linux")]
 pub(crate) mod mappings;
 pub(crate) mod memory;
+#[cfg(target_os = "linux")]
+pub(crate) mod open_sockets;
 pub(crate) mod process;
 pub(crate) mod process_group;
 pub(crate) mod process_set;

@@ -11,8 +11,8 @@ use serde_json::Value as Json;
 use super::{command, directory, run};
 use crate::support::{CommandOutput, Need, TestDir};
 
-const NAMESPACES: &str = r#""$@""#;
-const LOOPBACK: &str = r#"python3 no_namespaces.py "$@""#;
+pub(super) const NAMESPACES: &str = r#""$@""#;
+pub(super) const LOOPBACK: &str = r#"python3 no_namespaces.py "$@""#;
 const SHORT_RUN: &str = "test --store s.toml --nodes 2 --nemesis none --time-limit 1s --rate 40";
 
 /// Returns a directory with a store file for `transports.py`. `before` and `after` surround its command.
@@ -31,19 +31,19 @@ fn store(before: &str, transport: &str, after: &str, settings: &str) -> Option<T
 }
 
 #[track_caller]
-fn assert_shows(run: &CommandOutput, code: i32, texts: &[&str]) {
+pub(super) fn assert_shows(run: &CommandOutput, code: i32, texts: &[&str]) {
     let output = run.full_output();
     assert_eq!(run.code(), Some(code), "{output}");
     texts.iter().for_each(|text| assert!(output.contains(text), "{text}\n{output}"));
 }
 
-fn read(dir: &TestDir, file: &str) -> String {
+pub(super) fn read(dir: &TestDir, file: &str) -> String {
     std::fs::read_to_string(dir.latest_run().join(file)).expect(file)
 }
 
 /// Returns the number of operations at n2 that began and succeeded before, during and after the first
 /// fault.
-fn successes_at_n2(dir: &TestDir) -> [usize; 3] {
+pub(super) fn successes_at_n2(dir: &TestDir) -> [usize; 3] {
     let history = read(dir, "history.jsonl");
     let (mut counts, mut phase) = ([0; 3], 0);
     let mut began_in = std::collections::BTreeMap::new();
@@ -62,7 +62,7 @@ fn successes_at_n2(dir: &TestDir) -> [usize; 3] {
     counts
 }
 
-fn cut(dir: &TestDir, network: &str, links: &str) -> CommandOutput {
+pub(super) fn cut(dir: &TestDir, network: &str, links: &str) -> CommandOutput {
     let schedule = format!("--schedule 'at 1s cut {links} for 2s' --time-limit 4s");
     run(
         dir,
@@ -99,9 +99,13 @@ fn a_cut_stops_new_connections_that_reuse_and_check_their_address() {
 
 #[test]
 fn a_cut_stops_datagrams() {
-    for (transport, links) in
-        [("udp", "n1 -> n2"), ("udp-message", "n2 -> n1"), ("udp-batch", "n2 -> n1")]
-    {
+    for (transport, links) in [
+        ("udp", "n1 -> n2"),
+        ("udp-message", "n2 -> n1"),
+        ("udp-batch", "n2 -> n1"),
+        ("connected-udp", "n1 -> n2"),
+        ("connected-udp", "n2 -> n1"),
+    ] {
         assert_cuts_agree(transport, &[links]);
     }
 }
@@ -109,7 +113,7 @@ fn a_cut_stops_datagrams() {
 #[test]
 fn a_cut_that_traffic_can_bypass_does_not_count() {
     for (transport, channel) in
-        [("connected-udp", "a connected UDP socket"), ("unix", "a Unix socket")]
+        [("bound-udp", "a UDP socket that is bound and then connected"), ("unix", "a Unix socket")]
     {
         let Some(dir) = store("", transport, "", "") else { return };
         assert_shows(
@@ -134,13 +138,39 @@ fn socket_calls_have_the_same_results_and_reach_no_other_service() {
         Vec::from_iter(log.lines().filter(|line| line.starts_with("survey")).map(str::to_owned))
     };
     let expected = survey(NAMESPACES);
-    assert_eq!(expected.len(), 14);
+    assert_eq!(expected.len(), 27);
     assert_eq!(survey(LOOPBACK), expected);
     service.set_nonblocking(true).unwrap();
     datagrams.set_nonblocking(true).unwrap();
     unix.set_nonblocking(true).unwrap();
     let errors = [service.accept().err(), datagrams.recv(&mut [0]).err(), unix.accept().err()];
     assert_eq!(errors.map(|error| error.map(|it| it.kind())), [Some(ErrorKind::WouldBlock); 3]);
+}
+
+#[test]
+fn a_client_program_gets_replies_over_udp() {
+    let client = r#"
+import json, socket, sys
+for line in sys.stdin:
+    operation = json.loads(line)
+    if operation["f"] == "cas":
+        print(json.dumps({"type": "fail", "in_reply_to": operation["msg_id"]}), flush=True)
+        continue
+    values = [operation["value"]] if operation["f"] == "write" else []
+    with socket.socket(type=socket.SOCK_DGRAM) as client:
+        client.settimeout(9)
+        client.sendto(json.dumps([operation["key"], *values]).encode(), (sys.argv[1], 18474))
+        value = json.loads(client.recv(999))
+    print(json.dumps({"type": "ok", "value": value, "in_reply_to": operation["msg_id"]}), flush=True)
+"#;
+    let settings = "client = 'python3 udp_client.py {host}'\n";
+    let Some(dir) = store("", "udp", "", settings) else { return };
+    dir.write("udp_client.py", client);
+    let arguments = SHORT_RUN.replace("--nodes 2", "--nodes 1 --concurrency 2");
+    let text = std::fs::read_to_string(dir.path().join("s.toml")).unwrap();
+    let (start, _) = text.split_once("read = ").unwrap();
+    dir.write("s.toml", format!("{start}operations = {{ read = {{}}, write = {{}} }}"));
+    assert_shows(&run(&dir, LOOPBACK, &arguments), 0, &[]);
 }
 
 #[test]
@@ -224,9 +254,10 @@ fn a_failed_start_names_the_limit_behind_it() {
     let service = TcpListener::bind("0.0.0.0:0").unwrap();
     let port = service.local_addr().unwrap().port();
     let listens = format!(r#"python3 -c "import socket; socket.create_server((str(), {port}))""#);
-    for (command, cause) in
-        [(&*listens, "another program listens"), ("touch new", "can write only to")]
-    {
+    for (command, cause) in [
+        (&*listens, "another program listens"),
+        ("touch /var/tmp/rashomon-denied", "can write only to"),
+    ] {
         let Some(dir) = store(&format!("{command} || exit;"), "tcp", "", "confine = true") else {
             return;
         };

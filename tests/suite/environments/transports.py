@@ -8,6 +8,7 @@ import ctypes
 import errno
 import json
 import os
+import select
 import socket
 import struct
 import sys
@@ -82,6 +83,8 @@ def forward(request):
             client.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, 100)
             if client.connect_ex((first, PEER_PORT)) != 0:
                 client.connect((first, PEER_PORT))
+        if transport == "bound-udp":
+            client.bind((host, 0))
         client.settimeout(TIMEOUT)
         special = {"unix": f"{shared}/socket", "tcp6": (f"::ffff:{first}", PEER_PORT)}
         address = special.get(transport, (first, PEER_PORT))
@@ -152,6 +155,48 @@ def send_datagram(ip, port):
         client.sendto(b"?", (ip, port))
 
 
+def connect_without_blocking(ip, then):
+    """Connects to a closed port, and returns the errors of that call and of `then`."""
+    with socket.socket() as client:
+        client.setblocking(False)
+        address = (ip, PEER_PORT + 4)
+        code = client.connect_ex(address)
+        select.select([], [client], [], 9)
+        try:
+            later = then(client, address)
+        except OSError as error:
+            later = error.errno
+        return [errno.errorcode.get(number, number) for number in (code, later)]
+
+
+def pending_error(client, _):
+    return client.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)
+
+
+def connect_after_refusal(timeout):
+    with socket.socket() as client:
+        client.settimeout(timeout)
+        address = (host, PEER_PORT + 5)
+        codes = [client.connect_ex(address) != 0 for _ in range(4)]
+        with socket.create_server(address) as server:
+            codes.append(any(client.connect_ex(address) == 0 for _ in range(3)))
+            client.sendall(b"?")
+            with server.accept()[0] as accepted:
+                return codes, accepted.recv(1), client.getpeername() == address
+
+
+def look_up_route(ip, port=PEER_PORT + 4):
+    with socket.socket(type=socket.SOCK_DGRAM) as probe:
+        probe.connect((ip, port))
+        return probe.getpeername() == (ip, port), probe.getsockname()[0] == host or ip == "127.0.0.1"
+
+
+def send_when_connected(ip, port):
+    with socket.socket(type=socket.SOCK_DGRAM) as client:
+        client.connect((ip, port))
+        return client.send(b"?")
+
+
 def print_survey(port, path):
     calls = {
         "own address": lambda: reach_own(host, host),
@@ -168,11 +213,23 @@ def print_survey(port, path):
         "service at first node": lambda: socket.create_connection((first, port), 9),
         "service on a Unix socket": lambda: socket.socket(socket.AF_UNIX).connect(path),
         "datagrams to the service": lambda: [send_datagram(ip, port) for ip in ("127.0.0.1", host, first)],
+        "connected datagrams": lambda: [send_when_connected(ip, port) for ip in ("127.0.0.1", host, first)],
+        "refusal by a peer": lambda: connect_without_blocking(first, pending_error),
+        "refusal by itself": lambda: connect_without_blocking(host, pending_error),
+        "refusal by localhost": lambda: connect_without_blocking("127.0.0.1", pending_error),
+        "refusal, then connect": lambda: connect_without_blocking(first, socket.socket.connect_ex),
+        "refusal, then peer": lambda: connect_without_blocking(first, lambda client, _: client.getpeername()),
+        "refusal, then send": lambda: connect_without_blocking(first, lambda client, _: client.send(b"?")),
+        "refusal, then success": lambda: connect_after_refusal(None),
+        "refusal, then success with a timeout": lambda: connect_after_refusal(9),
+        "route to a peer": lambda: look_up_route(first),
+        "route to itself": lambda: look_up_route(host),
+        "route to localhost": lambda: look_up_route("127.0.0.1"),
+        "peer of a new socket": lambda: socket.socket().getpeername(),
     }
     for name, call in calls.items():
         try:
-            call()
-            print(f"survey: {name}: ok", flush=True)
+            print(f"survey: {name}: {call()}", flush=True)
         except OSError as error:
             print(f"survey: {name}: {errno.errorcode[error.errno]}", flush=True)
 

@@ -36,7 +36,7 @@ mod written_files;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -52,6 +52,7 @@ use crate::language::nodes::Node;
 use crate::os::child::SpawnEnvironment;
 use crate::os::exchange::Exchange;
 use crate::os::journal::{CleanupJournal, JournalError};
+use crate::os::open_sockets;
 use crate::os::process::{Launch, NodeProcess};
 use crate::os::process_set::ProcessSet;
 use confinement::KeptOverlays;
@@ -422,6 +423,39 @@ impl Hosts {
             }
             Wiring::Loopback(loopback) => Ok(loopback.processes(node)),
         }
+    }
+
+    /// Makes a port on `localhost` lead to whichever node has it, also for clients, which use that node's
+    /// address. Call this before any node starts.
+    ///
+    /// # Errors
+    /// Fails outside a [`sandbox_without_namespaces`].
+    #[doc(hidden)]
+    pub fn share_localhost(&self) -> Result<(), HostsError> {
+        let Wiring::Loopback(loopback) = &self.wiring else {
+            let problem = "the nodes must run on loopback addresses, not in namespaces".to_owned();
+            return Err(HostsError::failed("sharing localhost", problem));
+        };
+        loopback.share_localhost();
+        Ok(())
+    }
+
+    /// Returns the process and the address of each TCP socket on which `node` listens.
+    #[doc(hidden)]
+    pub fn listening_sockets(&self, node: Node) -> Vec<(u32, SocketAddr)> {
+        let mut sockets = Vec::new();
+        for pid in self.processes(node).iter().flat_map(ProcessSet::processes) {
+            for mut address in open_sockets::listening_addresses(pid) {
+                if let Wiring::Loopback(loopback) = &self.wiring {
+                    address.set_ip(loopback.apparent_address(node, address.ip()));
+                }
+                if sockets.iter().all(|(_, known)| *known != address) {
+                    sockets.push((pid.cast_unsigned(), address));
+                }
+            }
+        }
+        sockets.sort_unstable_by_key(|(_, address)| *address);
+        sockets
     }
 
     /// Checks that `node` can listen on `port`. Without namespaces, a program of the machine may be

@@ -100,6 +100,57 @@ pub(super) fn receive(listener: &OwnedFd) -> Option<seccomp_notif> {
     (code == 0).then_some(call)
 }
 
+/// A reported call that has not been answered.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Notification<'a> {
+    pub(super) listener: &'a OwnedFd,
+    pub(super) id: u64,
+}
+
+impl Notification<'_> {
+    /// Returns whether the caller still waits for the answer. If not, its ID may have been reused, and
+    /// an error about it may be due to its end.
+    pub(super) fn is_valid(self) -> bool {
+        let request = libc::SECCOMP_IOCTL_NOTIF_ID_VALID;
+        // SAFETY: the kernel reads one `u64`.
+        unsafe { libc::ioctl(self.listener.as_raw_fd(), request, &raw const self.id) == 0 }
+    }
+
+    /// Makes the caller's `descriptor` refer to `file`.
+    pub(super) fn replace_descriptor(
+        self,
+        descriptor: i32,
+        file: &OwnedFd,
+        closes_on_exec: bool,
+    ) -> Result<(), Errno> {
+        let flags = libc::SECCOMP_ADDFD_FLAG_SETFD as u32;
+        self.add_descriptor(file, flags, descriptor, closes_on_exec).map(drop)
+    }
+
+    /// Gives `file` to the caller, as `descriptor` if `flags` ask for that. Returns its number there.
+    fn add_descriptor(
+        self,
+        file: &OwnedFd,
+        flags: u32,
+        descriptor: i32,
+        closes_on_exec: bool,
+    ) -> Result<i32, Errno> {
+        let mut request = libc::seccomp_notif_addfd {
+            id: self.id,
+            flags,
+            srcfd: file.as_raw_fd().cast_unsigned(),
+            newfd: descriptor.cast_unsigned(),
+            newfd_flags: if closes_on_exec { libc::O_CLOEXEC.cast_unsigned() } else { 0 },
+        };
+        let listener = self.listener.as_raw_fd();
+        // SAFETY: the kernel reads one `seccomp_notif_addfd`.
+        match unsafe { libc::ioctl(listener, libc::SECCOMP_IOCTL_NOTIF_ADDFD, &raw mut request) } {
+            -1 => Err(Errno::from_io_error(&io::Error::last_os_error()).unwrap_or(Errno::IO)),
+            number => Ok(number),
+        }
+    }
+}
+
 /// Lets the thread that made `call` continue. Returns the number of the descriptor that it got, if
 /// any.
 pub(super) fn reply(
@@ -107,25 +158,17 @@ pub(super) fn reply(
     call: &seccomp_notif,
     answer: Result<&Answer, Errno>,
 ) -> Option<i32> {
+    let notification = Notification { listener, id: call.id };
     let listener = listener.as_raw_fd();
     let mut response = seccomp_notif_resp { id: call.id, val: 0, error: 0, flags: 0 };
     match answer {
         Ok(Answer::Continue) => response.flags = libc::SECCOMP_USER_NOTIF_FLAG_CONTINUE as u32,
         Ok(Answer::Return(value)) => response.val = *value,
         Ok(Answer::Descriptor { file, closes_on_exec }) => {
-            let mut request = libc::seccomp_notif_addfd {
-                id: call.id,
-                flags: libc::SECCOMP_ADDFD_FLAG_SEND as u32,
-                srcfd: file.as_raw_fd().cast_unsigned(),
-                newfd: 0,
-                newfd_flags: if *closes_on_exec { libc::O_CLOEXEC.cast_unsigned() } else { 0 },
-            };
-            // SAFETY: the kernel reads one `seccomp_notif_addfd`.
-            match unsafe {
-                libc::ioctl(listener, libc::SECCOMP_IOCTL_NOTIF_ADDFD, &raw mut request)
-            } {
-                -1 => response.error = -io::Error::last_os_error().raw_os_error()?,
-                number => return Some(number),
+            let flags = libc::SECCOMP_ADDFD_FLAG_SEND as u32;
+            match notification.add_descriptor(file, flags, 0, *closes_on_exec) {
+                Ok(number) => return Some(number),
+                Err(error) => response.error = -error.raw_os_error(),
             }
         }
         Err(error) => response.error = -error.raw_os_error(),

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::io::{Errno, Result};
 
+use crate::inject::hosts::seccomp::Notification;
 use crate::os::shortage::Shortage;
 
 /// The size of the largest socket address, `sockaddr_storage`.
@@ -49,8 +50,19 @@ impl Caller {
         Ok(bytes)
     }
 
-    pub(super) fn write(self, pointer: u64, bytes: &[u8]) -> Result<()> {
-        self.memory()?.write_all_at(bytes, pointer).map_err(errno)
+    /// Writes to the caller's memory, if `notification` is still valid once that is open. It is then not
+    /// the memory of another thread with the same ID.
+    pub(super) fn write(
+        self,
+        pointer: u64,
+        bytes: &[u8],
+        notification: Notification<'_>,
+    ) -> Result<()> {
+        let memory = self.memory()?;
+        if !notification.is_valid() {
+            return Err(Errno::SRCH);
+        }
+        memory.write_all_at(bytes, pointer).map_err(errno)
     }
 
     /// Reads `count` 64-bit words.
@@ -66,6 +78,14 @@ impl Caller {
             Errno::PERM => Errno::PERM,
             _ => Errno::BADF,
         })
+    }
+
+    /// Returns the flags of `open` that the file with the number `descriptor` has.
+    pub(super) fn descriptor_flags(self, descriptor: i32) -> Result<i32> {
+        let text =
+            fs::read_to_string(format!("/proc/{}/fdinfo/{descriptor}", self.0)).map_err(errno)?;
+        let flags = text.lines().find_map(|line| line.strip_prefix("flags:"));
+        flags.and_then(|flags| i32::from_str_radix(flags.trim(), 8).ok()).ok_or(Errno::BADF)
     }
 
     pub(super) fn is_udp(self, descriptor: i32) -> bool {
@@ -114,6 +134,7 @@ impl Caller {
         address: SocketAddr,
         pointer: u64,
         length_pointer: u64,
+        notification: Notification<'_>,
     ) -> Result<()> {
         let (family, rest) = match address {
             SocketAddr::V4(address) => {
@@ -126,8 +147,8 @@ impl Caller {
         let start = [(family as u16).to_ne_bytes(), address.port().to_be_bytes()].concat();
         let bytes = [start, rest].concat();
         let room = u32::from_ne_bytes(field(&self.read(length_pointer, 4)?, 0)?) as usize;
-        self.write(pointer, &bytes[..room.min(bytes.len())])?;
-        self.write(length_pointer, &(bytes.len() as u32).to_ne_bytes())
+        self.write(pointer, &bytes[..room.min(bytes.len())], notification)?;
+        self.write(length_pointer, &(bytes.len() as u32).to_ne_bytes(), notification)
     }
 }
 

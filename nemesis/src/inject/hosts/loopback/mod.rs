@@ -11,12 +11,13 @@ mod protection;
 mod routes;
 mod sandbox;
 mod socket_calls;
+mod udp_relay;
 
 use std::collections::BTreeSet;
-use std::net::{Ipv4Addr, SocketAddrV4};
+use std::net::{IpAddr, Ipv4Addr, SocketAddrV4};
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use rustix::io::Errno;
 
@@ -40,6 +41,15 @@ struct SharedRoutes(Arc<Mutex<Routes>>);
 impl SharedRoutes {
     fn lock(&self) -> MutexGuard<'_, Routes> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[derive(Clone, Debug, Default)]
+struct WeakRoutes(Weak<Mutex<Routes>>);
+
+impl WeakRoutes {
+    fn upgrade(&self) -> Option<SharedRoutes> {
+        self.0.upgrade().map(SharedRoutes)
     }
 }
 
@@ -71,7 +81,9 @@ impl Loopback {
             }
         }
         let (subnet, _claim) = claimed.map_err(failed)?;
-        let routes = SharedRoutes(Arc::new(Mutex::new(Routes::new(subnet))));
+        let routes = SharedRoutes(Arc::new_cyclic(|own| {
+            Mutex::new(Routes::new(subnet, WeakRoutes(own.clone())))
+        }));
         let mut loopback = Loopback { subnet, nodes: BTreeSet::new(), routes, _claim };
         nodes.iter().for_each(|node| loopback.add(*node));
         Ok(loopback)
@@ -80,6 +92,17 @@ impl Loopback {
     pub(super) fn add(&mut self, node: Node) {
         self.routes.lock().add(node);
         self.nodes.insert(node);
+    }
+
+    pub(super) fn share_localhost(&self) {
+        self.routes.lock().shares_localhost = true;
+    }
+
+    /// Returns the address that `node` believes to have bound, where it really has `real`.
+    pub(super) fn apparent_address(&self, node: Node, real: IpAddr) -> IpAddr {
+        let localhosts = [IpAddr::from(Ipv4Addr::LOCALHOST), std::net::Ipv6Addr::LOCALHOST.into()];
+        let stands_for = |localhost: &IpAddr| self.subnet.private_address(node, *localhost) == real;
+        localhosts.into_iter().find(stands_for).unwrap_or(real)
     }
 
     pub(super) fn name(&self) -> String {

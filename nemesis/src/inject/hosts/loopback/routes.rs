@@ -1,24 +1,31 @@
 //! The ways between the hosts of a loopback network, and their faults.
 
 use std::collections::BTreeMap;
-use std::net::{SocketAddr, SocketAddrV4, TcpListener};
+use std::net::{SocketAddr, SocketAddrV4, TcpListener, UdpSocket};
+use std::os::fd::OwnedFd;
+use std::time::{Duration, Instant};
 
 use rustix::io::{Errno, Result};
 use rustix::net::{AddressFamily, SocketFlags, SocketType, sockopt};
+use tokio::task::JoinSet;
 
 use super::addresses::Subnet;
 use super::socket_calls::Sockets;
+use super::{WeakRoutes, sandbox, udp_relay};
 use crate::inject::hosts::packet_filter::Link;
 use crate::inject::link::{LinkError, LinkImpact, Links};
 use crate::language::fault::link_fault::LinkFault;
 use crate::language::fault::node_fault::Percent;
 use crate::language::grudge::Grudge;
 use crate::language::nodes::Node;
+use crate::os::open_sockets;
 use crate::os::shortage::Shortage;
 use crate::os::socket_options::drop_packets;
 
 /// The number of connections that may wait for a proxy. The kernel lowers it to its own limit.
 const BACKLOG: i32 = 4_096;
+/// The time for which a UDP port that no client has is not looked up again, because that reads all of `/proc`.
+const FOREIGN_PORT_MEMORY: Duration = Duration::from_secs(5);
 
 /// The faults of one link, as far as the proxies do not see to them.
 #[derive(Debug, Default)]
@@ -34,10 +41,22 @@ struct FaultyLink {
 pub(super) struct Routes {
     pub(super) subnet: Subnet,
     pub(super) sockets: BTreeMap<Node, Sockets>,
+    /// Whether a port on `localhost` leads to whichever node has it.
+    pub(super) shares_localhost: bool,
+    own: WeakRoutes,
     links: Links,
     runtime: tokio::runtime::Handle,
     /// The listener of the proxy for each link and port.
     proxies: BTreeMap<(Link, u16), TcpListener>,
+    /// The entrance of the UDP relay for each link and port.
+    relays: BTreeMap<(Link, u16), SocketAddrV4>,
+    relay_tasks: JoinSet<()>,
+    /// A socket that reserves a port at which nothing listens.
+    closed_port: Option<OwnedFd>,
+    /// The processes outside the nodes that were last seen in the sandbox.
+    clients: Vec<i32>,
+    /// The time at which none of them was found to have each UDP port.
+    foreign_ports: BTreeMap<u16, Instant>,
     faulty: BTreeMap<Link, FaultyLink>,
     /// The pairs of nodes that have a channel which no fault affects, with its description.
     bypasses: BTreeMap<Link, &'static str>,
@@ -64,7 +83,7 @@ pub(super) fn port_problem(error: Errno) -> Option<&'static str> {
     }
 }
 
-fn bound_socket(address: SocketAddrV4) -> Result<std::os::fd::OwnedFd> {
+fn bound_socket(address: SocketAddrV4) -> Result<OwnedFd> {
     let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
     let socket = rustix::net::socket_with(AddressFamily::INET, SocketType::STREAM, flags, None);
     let socket = socket.inspect_err(|error| Shortage::note(&std::io::Error::from(*error)))?;
@@ -78,13 +97,20 @@ fn unordered((one, other): Link) -> Link {
 }
 
 impl Routes {
-    pub(super) fn new(subnet: Subnet) -> Self {
+    pub(super) fn new(subnet: Subnet, own: WeakRoutes) -> Self {
         Routes {
             subnet,
             sockets: BTreeMap::new(),
+            shares_localhost: false,
+            own,
             links: Links::empty(),
             runtime: tokio::runtime::Handle::current(),
             proxies: BTreeMap::new(),
+            relays: BTreeMap::new(),
+            relay_tasks: JoinSet::new(),
+            closed_port: None,
+            clients: Vec::new(),
+            foreign_ports: BTreeMap::new(),
             faulty: BTreeMap::new(),
             bypasses: BTreeMap::new(),
             unavailable_ports: BTreeMap::new(),
@@ -101,6 +127,7 @@ impl Routes {
     pub(super) fn close(&mut self) {
         self.links = Links::empty();
         self.proxies.clear();
+        self.relay_tasks.abort_all();
         self.sockets.clear();
     }
 
@@ -112,6 +139,90 @@ impl Routes {
 
     fn has_listened(&self, node: Node, address: SocketAddrV4) -> bool {
         self.sockets.get(&node).is_some_and(|sockets| sockets.has_listened(address))
+    }
+
+    pub(super) fn has_udp_port(&self, node: Node, address: SocketAddrV4) -> bool {
+        self.sockets.get(&node).is_some_and(|sockets| sockets.udp_ports.contains(&address))
+    }
+
+    /// Returns the node that has `port` on a shared `localhost`. If none listens there now, that is one
+    /// that has, because a cut must hide that it is down.
+    pub(super) fn localhost_owner(&self, port: u16, is_udp: bool) -> Option<Node> {
+        let address = |node| SocketAddrV4::new(self.subnet.address(node), port);
+        let nodes = || self.sockets.keys().copied().filter(|_| self.shares_localhost);
+        if is_udp {
+            return nodes().find(|&node| self.has_udp_port(node, address(node)));
+        }
+        let listening = nodes().find(|&node| self.is_listening(node, address(node)));
+        listening.or_else(|| nodes().find(|&node| self.has_listened(node, address(node))))
+    }
+
+    /// Returns an address at which the kernel refuses connections.
+    pub(super) fn closed_address(&mut self) -> Result<SocketAddrV4> {
+        let host = self.subnet.proxy_address(crate::hosts::CONTROL);
+        let socket = match self.closed_port.take() {
+            Some(socket) => socket,
+            None => bound_socket(SocketAddrV4::new(host, 0))?,
+        };
+        let address = rustix::net::getsockname(&*self.closed_port.insert(socket))?;
+        SocketAddrV4::try_from(address)
+    }
+
+    /// Returns whether a client of the run, rather than another program of the machine, has this UDP `port`.
+    pub(super) fn is_client_port(&mut self, port: u16) -> bool {
+        let is_among = |pids: &[i32]| pids.iter().any(|pid| open_sockets::has_udp_port(*pid, port));
+        if self.foreign_ports.get(&port).is_some_and(|time| time.elapsed() < FOREIGN_PORT_MEMORY) {
+            return false;
+        } else if is_among(&self.clients) {
+            return true;
+        }
+        self.clients = sandbox::processes_outside_nodes().processes().into_iter().collect();
+        let is_found = is_among(&self.clients);
+        if !is_found {
+            self.foreign_ports.insert(port, Instant::now());
+        }
+        is_found
+    }
+
+    /// Opens a UDP socket on the host of `node`, to which its peers may send.
+    pub(super) fn open_udp_port(&mut self, node: Node) -> std::io::Result<UdpSocket> {
+        let host = self.subnet.address(node);
+        let socket = UdpSocket::bind((host, 0)).inspect_err(Shortage::note)?;
+        let address = SocketAddrV4::new(host, socket.local_addr()?.port());
+        self.sockets.entry(node).and_modify(|sockets| _ = sockets.udp_ports.insert(address));
+        Ok(socket)
+    }
+
+    /// Forgets the socket of [`Self::open_udp_port`] at `address`, whose port another program may take.
+    pub(super) fn close_udp_port(&mut self, node: Node, address: SocketAddr) {
+        if let (Some(sockets), SocketAddr::V4(address)) = (self.sockets.get_mut(&node), address) {
+            sockets.udp_ports.remove(&address);
+        }
+    }
+
+    /// Returns the address of the relay that leads datagrams over `link` to `port`.
+    pub(super) fn relay(&mut self, link @ (from, to): Link, port: u16) -> Result<SocketAddrV4> {
+        if let Some(address) = self.relays.get(&(link, port)) {
+            return Ok(*address);
+        }
+        self.open_relay(link, port).map_err(|error| {
+            self.failure
+                .get_or_insert(format!("the UDP relay from {from} to {to} failed: {error}"));
+            Errno::NOBUFS
+        })
+    }
+
+    fn open_relay(&mut self, link: Link, port: u16) -> std::io::Result<SocketAddrV4> {
+        let host = self.subnet.proxy_address(link.1);
+        let entrance = UdpSocket::bind((host, 0)).inspect_err(Shortage::note)?;
+        entrance.set_nonblocking(true)?;
+        let address = SocketAddrV4::new(host, entrance.local_addr()?.port());
+        let _context = self.runtime.enter();
+        let entrance = tokio::net::UdpSocket::from_std(entrance)?;
+        let target = SocketAddrV4::new(self.subnet.address(link.1), port);
+        self.relay_tasks.spawn(udp_relay::serve(entrance, self.own.clone(), link, target));
+        self.relays.insert((link, port), address);
+        Ok(address)
     }
 
     /// Whether TCP is blocked between two nodes. It needs both directions, for its acknowledgements.
@@ -270,7 +381,7 @@ mod tests {
             ([LinkFault::Cut, lose], true),
             ([LinkFault::Hold, lose], true),
         ] {
-            let mut routes = Routes::new(Subnet(0));
+            let mut routes = Routes::new(Subnet(0), WeakRoutes::default());
             Node::first(3).for_each(|node| routes.add(node));
             faults.iter().for_each(|fault| routes.inject(*fault, &grudge).unwrap());
             let blocked = [(1, 2), (2, 1), (1, 3)]

@@ -19,6 +19,7 @@ use rustix::process::{Pid, Resource, Rlimit, WaitOptions, getpid, getrlimit, set
 use super::addresses::Subnet;
 use crate::inject::hosts::seccomp_listener_error;
 use crate::language::nodes::Node;
+use crate::os::process_set::ProcessSet;
 
 /// The variable that names the directory of a sandbox without namespaces to the processes in it.
 const DIRECTORY_VARIABLE: &str = "RASHOMON_NODE_FILES";
@@ -91,6 +92,10 @@ fn check_kernel() -> io::Result<()> {
         return Err(io::Error::other(format!("Linux {release} is older than 5.14")));
     }
     match seccomp_listener_error() {
+        Some(error) if error.raw_os_error() == Some(libc::EBUSY) => Err(io::Error::other(
+            "another program has the only seccomp listener. On WSL2, that is its mirrored networking: \
+             set `networkingMode=nat` in .wslconfig, and run `wsl --shutdown`",
+        )),
         Some(error) => Err(io::Error::other(format!("no seccomp listener is available: {error}"))),
         None => Ok(()),
     }
@@ -110,6 +115,11 @@ fn temporary_directory() -> PathBuf {
 pub(super) fn tag_of(subnet: Subnet, node: Node) -> u64 {
     let own = getrlimit(Resource::Locks).maximum.unwrap_or(u64::MAX / 2);
     own - own % TAGS_PER_SANDBOX + 1_000 * u64::from(subnet.0) + u64::from(node.0)
+}
+
+/// Returns the harness and the client programs and commands that it has started.
+pub(super) fn processes_outside_nodes() -> ProcessSet {
+    ProcessSet::Tagged(getrlimit(Resource::Locks).maximum.unwrap_or(0))
 }
 
 /// Gives `tag` to the process of `command` and its descendants.

@@ -1,6 +1,6 @@
-//! Lets a node's datagrams pass, or drops them. No proxy carries them.
+//! Lets a node's datagrams pass, or drops them. Only those of a connected socket go through a relay.
 
-use std::net::{IpAddr, SocketAddr, SocketAddrV4};
+use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
 
 use rustix::io::{Errno, Result};
 
@@ -19,28 +19,53 @@ impl SocketCall<'_> {
             Destination::Outside => return Err(Errno::NETUNREACH),
             _ => (self.node, self.local_candidates(address).collect()),
         };
-        let ports = self.routes.sockets.get(&owner).map(|sockets| &sockets.udp_ports);
-        Ok(candidates
-            .into_iter()
-            .find(|candidate| ports.is_some_and(|ports| ports.contains(candidate))))
+        Ok(candidates.into_iter().find(|candidate| self.routes.has_udp_port(owner, *candidate)))
     }
 
-    /// Returns the real address to which a UDP socket may connect for `address`. It then sends
-    /// without naming an address, so its datagrams cannot be seen.
-    pub(super) fn connect_udp(&mut self, address: SocketAddr) -> Result<SocketAddrV4> {
-        let target = self.udp_target(address)?;
-        let (Destination::Peer(peer), IpAddr::V4(ip)) =
-            (self.destination(address.ip()), address.ip())
-        else {
-            return target.ok_or(Errno::CONNREFUSED);
-        };
-        // The peer may bind the port later, unless a program of the machine has it.
-        let peer_address = SocketAddrV4::new(ip, address.port());
-        if target.is_none() && std::net::UdpSocket::bind(peer_address).is_err() {
+    /// Returns `address`, at which a node may bind a socket later, unless a program of the machine has
+    /// its port.
+    fn unbound_target(address: SocketAddrV4) -> Result<SocketAddrV4> {
+        std::net::UdpSocket::bind(address).map(|_| address).map_err(|_| Errno::CONNREFUSED)
+    }
+
+    /// Returns the real address to which a new UDP socket connects for `address`.
+    pub(super) fn connect_new_udp(&mut self, address: SocketAddr) -> Result<SocketAddrV4> {
+        if let Destination::Peer(peer) = self.destination(address.ip()) {
+            return self.routes.relay((self.node, peer), address.port());
+        }
+        if let Some(target) = self.udp_target(address)? {
+            return Ok(target);
+        }
+        // Any node may yet bind that port, and the datagrams would silently miss it.
+        if self.routes.shares_localhost && address.ip() != self.host() {
             return Err(Errno::CONNREFUSED);
         }
-        self.routes.note_bypass((self.node, peer), "a connected UDP socket");
-        Ok(peer_address)
+        let first = self.local_candidates(address).next().ok_or(Errno::CONNREFUSED)?;
+        // A socket that only looks up a route must not fail. A relay keeps it from the machine's program.
+        Self::unbound_target(first)
+            .or_else(|_| self.routes.relay((self.node, self.node), address.port()))
+    }
+
+    /// Answers `connect` for a UDP socket that has an address. Only the kernel can connect it, so no
+    /// fault affects its datagrams.
+    pub(super) fn connect_bound_udp(&mut self, address: SocketAddr) -> Result<Answer> {
+        let resolved = self.resolve(address, true);
+        let destination = self.destination(resolved.ip());
+        let target = match (self.udp_target(resolved)?, &destination, resolved) {
+            (Some(target), ..) => target,
+            (None, Destination::Own | Destination::Peer(_), SocketAddr::V4(unbound)) => {
+                Self::unbound_target(unbound)?
+            }
+            (None, ..) => return Err(Errno::CONNREFUSED),
+        };
+        self.check_not_redirected(address, target)?;
+        if let Destination::Peer(peer) = destination {
+            self.routes
+                .note_bypass((self.node, peer), "a UDP socket that is bound and then connected");
+        }
+        let inode = self.inode()?;
+        self.sockets()?.peers.remove(&inode);
+        Ok(Answer::Continue)
     }
 
     /// Returns whether a message of this many `bytes` to `address` must be dropped.
@@ -52,7 +77,11 @@ impl SocketCall<'_> {
             Address::Unix(path) => return self.check_unix_socket(&path).map(|()| false),
             _ => return Ok(false),
         };
-        let target = self.udp_target(address)?;
+        let target = self.udp_target(self.resolve(address, true))?;
+        // Clients send from the machine's 127.0.0.1, and need their replies there.
+        if address.ip() == Ipv4Addr::LOCALHOST && self.routes.is_client_port(address.port()) {
+            return Ok(false);
+        }
         target.map_or(Ok(()), |target| self.check_not_redirected(address, target))?;
         if let Some(socket) = self.take_copy()? {
             let source = socket.ensure_bound(self.host())?;
@@ -92,18 +121,15 @@ impl SocketCall<'_> {
                     self.fail("must not send a batch of datagrams of which only some are dropped")
                 );
             }
-            self.caller.write(header + SENT_LENGTH_OFFSET, &(bytes as u32).to_ne_bytes())?;
+            let length = (bytes as u32).to_ne_bytes();
+            self.caller.write(header + SENT_LENGTH_OFFSET, &length, self.notification)?;
             return Ok(Answer::Return(1));
         }
         Ok(Answer::Continue)
     }
 
     /// Checks that `address` is the real address `target`, for a call whose address cannot be changed.
-    pub(super) fn check_not_redirected(
-        &mut self,
-        address: SocketAddr,
-        target: SocketAddrV4,
-    ) -> Result<()> {
+    fn check_not_redirected(&mut self, address: SocketAddr, target: SocketAddrV4) -> Result<()> {
         match address == target.into() {
             true => Ok(()),
             false => {

@@ -8,7 +8,7 @@
 mod datagrams;
 mod sockets;
 
-use std::net::{IpAddr, Ipv4Addr, SocketAddr, SocketAddrV4};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, SocketAddrV4, UdpSocket};
 use std::os::fd::OwnedFd;
 use std::path::Path;
 
@@ -19,7 +19,7 @@ use rustix::net::{AddressFamily, SocketFlags, SocketType, sockopt};
 use super::caller::{Address, Caller};
 use super::routes::Routes;
 use crate::inject::hosts::seccomp::{
-    self, Answer, if_equal, instruction, load, load_argument, result,
+    self, Answer, Notification, if_equal, instruction, load, load_argument, result,
 };
 use crate::language::nodes::Node;
 use crate::os::architecture::AUDIT_NUMBER;
@@ -69,26 +69,24 @@ pub(super) fn answer(routes: &mut Routes, node: Node, listener: &OwnedFd, call: 
     let arguments = call.data.args;
     let number = c_long::from(call.data.nr);
     let descriptor = arguments[0] as i32;
-    let mut socket_call = SocketCall { routes, node, caller, descriptor };
+    let notification = Notification { listener, id: call.id };
+    let mut socket_call = SocketCall { routes, node, caller, descriptor, notification };
     // Only a waiting thread is sure to exist.
     let owner = if number == libc::SYS_socket { caller.main_thread() } else { caller };
     let answer = socket_call.make(number, arguments);
+    if matches!(answer, Err(Errno::PERM)) {
+        socket_call.fail("must not change its user or forbid debugging");
+    }
     let descriptor = seccomp::reply(listener, call, answer.as_ref().map_err(|error| *error));
-    match (answer, descriptor) {
-        (Ok(Answer::Descriptor { file, .. }), Some(descriptor)) => {
-            let is_ipv6 = arguments[0] as i32 == libc::AF_INET6;
-            let is_udp = sockopt::socket_type(&file) == Ok(SocketType::DGRAM);
-            if let (Ok(status), Ok(sockets)) = (rustix::fs::fstat(&file), socket_call.sockets()) {
-                let inode = status.st_ino;
-                sockets
-                    .new
-                    .insert(inode, NewSocket { file, inode, is_udp, is_ipv6, owner, descriptor });
-            }
+    if let (Ok(Answer::Descriptor { file, .. }), Some(descriptor)) = (answer, descriptor) {
+        let is_ipv6 = arguments[0] as i32 == libc::AF_INET6;
+        let is_udp = sockopt::socket_type(&file) == Ok(SocketType::DGRAM);
+        if let (Ok(status), Ok(sockets)) = (rustix::fs::fstat(&file), socket_call.sockets()) {
+            let inode = status.st_ino;
+            sockets
+                .new
+                .insert(inode, NewSocket { file, inode, is_udp, is_ipv6, owner, descriptor });
         }
-        (Err(Errno::PERM), _) => {
-            _ = socket_call.fail("must not change its user or forbid debugging");
-        }
-        _ => {}
     }
 }
 
@@ -98,6 +96,7 @@ struct SocketCall<'a> {
     caller: Caller,
     /// The first argument, which is the socket, except for `socket` itself.
     descriptor: i32,
+    notification: Notification<'a>,
 }
 
 impl SocketCall<'_> {
@@ -113,7 +112,8 @@ impl SocketCall<'_> {
                 let Some(peer) = self.sockets()?.peers.get(&inode).copied() else {
                     return Ok(Answer::Continue);
                 };
-                self.caller.write_address(peer, second, third).map(|()| Answer::Return(0))
+                self.caller.write_address(peer, second, third, self.notification)?;
+                Ok(Answer::Return(0))
             }
             libc::SYS_sendto => {
                 let is_dropped =
@@ -150,6 +150,21 @@ impl SocketCall<'_> {
         }
     }
 
+    /// Returns the address that stands for `address` in the network: that of a peer, if it has this port
+    /// on a shared `localhost`, and the node itself has not.
+    fn resolve(&self, address: SocketAddr, is_udp: bool) -> SocketAddr {
+        let is_own = |candidate| match is_udp {
+            true => self.routes.has_udp_port(self.node, candidate),
+            false => self.routes.is_listening(self.node, candidate),
+        };
+        let is_shared = self.routes.shares_localhost
+            && matches!(self.destination(address.ip()), Destination::Localhost)
+            && !self.local_candidates(address).any(is_own);
+        let owner =
+            is_shared.then(|| self.routes.localhost_owner(address.port(), is_udp)).flatten();
+        owner.map_or(address, |owner| (self.routes.subnet.address(owner), address.port()).into())
+    }
+
     /// Takes the copy of the caller's socket, if it is new. Dropping that closes the copy.
     fn take_copy(&mut self) -> Result<Option<NewSocket>> {
         let inode = self.inode()?;
@@ -167,11 +182,14 @@ impl SocketCall<'_> {
         Ok(())
     }
 
-    /// Records that the node has broken a `rule` that a real network does not have.
+    /// Records that the node has broken a `rule` that a real network does not have. The files of a process
+    /// that is being killed cannot be read either, so it is not blamed.
     fn fail(&mut self, rule: &str) -> Errno {
         let message =
             format!("{} could not use the network: without namespaces, it {rule}", self.node);
-        self.routes.failure.get_or_insert(message);
+        if self.notification.is_valid() {
+            self.routes.failure.get_or_insert(message);
+        }
         Errno::OPNOTSUPP
     }
 
@@ -217,9 +235,18 @@ impl SocketCall<'_> {
         let is_ipv6_only = socket.is_ipv6 && sockopt::ipv6_v6only(&socket.file)?;
         let real = match self.destination(ip) {
             Destination::Own => self.host(),
-            Destination::Localhost if ip.is_unspecified() && !is_ipv6_only => self.host(),
-            Destination::Localhost => self.routes.subnet.private_address(self.node, ip),
             Destination::Peer(_) | Destination::Outside => return Err(Errno::ADDRNOTAVAIL),
+            Destination::Localhost => {
+                let is_public = match self.routes.shares_localhost {
+                    true => self.claim_public_port(address, socket.is_udp)?,
+                    false => ip.is_unspecified() && !is_ipv6_only,
+                };
+                if is_public {
+                    self.host()
+                } else {
+                    self.routes.subnet.private_address(self.node, ip)
+                }
+            }
         };
         let real = SocketAddrV4::new(real, address.port());
         if let Err(error) = socket.bind(real) {
@@ -233,6 +260,25 @@ impl SocketCall<'_> {
             self.sockets()?.udp_ports.insert(socket.local_address()?);
         }
         Ok(())
+    }
+
+    /// Returns whether a socket that binds `address` of a shared `localhost` gets the node's public
+    /// address. It does unless the node has that port open for another address, as for IPv4 and IPv6.
+    fn claim_public_port(&mut self, address: SocketAddr, is_udp: bool) -> Result<bool> {
+        let public = SocketAddrV4::new(self.host(), address.port());
+        let is_bound = |socket: &NewSocket| !socket.is_udp && socket.local_address() == Ok(public);
+        let is_taken = match is_udp {
+            true => self.routes.has_udp_port(self.node, public) && UdpSocket::bind(public).is_err(),
+            false => {
+                self.routes.is_listening(self.node, public)
+                    || self.sockets()?.new.values().any(is_bound)
+            }
+        };
+        let ports = &mut self.sockets()?.localhost_ports;
+        if !is_taken {
+            ports.insert((address.port(), is_udp), address.ip());
+        }
+        Ok(ports.get(&(address.port(), is_udp)) == Some(&address.ip()))
     }
 
     fn listen(&mut self) -> Result<Answer> {
@@ -251,10 +297,16 @@ impl SocketCall<'_> {
         };
         let Some(socket) = self.take_copy()? else { return self.connect_again(address) };
         let answer = self.connect_copy(&socket, address);
-        if !matches!(answer, Ok(_) | Err(Errno::INPROGRESS)) {
-            self.keep_copy(socket)?;
-        } else if !socket.is_udp {
+        if matches!(answer, Err(Errno::CONNREFUSED)) && !socket.is_udp && !socket.blocks() {
+            // The kernel reports that refusal later, and only it can wake the caller's poll.
+            self.sockets()?.refused.insert(socket.inode, socket.is_ipv6);
+            socket.allow_ipv4();
+            return socket.connect(self.routes.closed_address()?);
+        }
+        if matches!(answer, Ok(_) | Err(Errno::INPROGRESS)) {
             self.sockets()?.peers.insert(socket.inode, socket.in_family(address));
+        } else {
+            self.keep_copy(socket)?;
         }
         answer
     }
@@ -262,12 +314,15 @@ impl SocketCall<'_> {
     /// Answers `connect` for a socket that already has an address.
     fn connect_again(&mut self, address: SocketAddr) -> Result<Answer> {
         if self.caller.is_udp(self.descriptor) {
-            let target = self.connect_udp(address)?;
-            return self.check_not_redirected(address, target).map(|()| Answer::Continue);
+            return self.connect_bound_udp(address);
+        }
+        let inode = self.inode()?;
+        if let Some(&is_ipv6) = self.sockets()?.refused.get(&inode) {
+            return self.connect_after_refusal(address, is_ipv6);
         }
         // Programs ask in this way for the result of the first call. The kernel must not see the
         // call: if the first attempt has failed, it would connect without the proxy.
-        match self.destination(address.ip()) {
+        match self.destination(self.resolve(address, false).ip()) {
             Destination::Peer(peer) if self.routes.blocks_tcp((self.node, peer)) => {
                 Err(Errno::ALREADY)
             }
@@ -275,10 +330,33 @@ impl SocketCall<'_> {
         }
     }
 
+    /// Answers `connect` for a socket that has been refused without blocking. A copy of it would have kept
+    /// it in the caller's epoll after `close`, so a new socket replaces it once a connection is possible.
+    fn connect_after_refusal(&mut self, address: SocketAddr, is_ipv6: bool) -> Result<Answer> {
+        let flags = self.caller.descriptor_flags(self.descriptor)?;
+        let family = if is_ipv6 { libc::AF_INET6 } else { libc::AF_INET };
+        let kind = libc::SOCK_STREAM | flags & (libc::O_NONBLOCK | libc::O_CLOEXEC);
+        let Answer::Descriptor { file, closes_on_exec } = self.create(family as u16, kind, 0)?
+        else {
+            return Err(Errno::CONNREFUSED);
+        };
+        let inode = rustix::fs::fstat(&file)?.st_ino;
+        let descriptor = self.descriptor;
+        let socket =
+            NewSocket { file, inode, is_udp: false, is_ipv6, owner: self.caller, descriptor };
+        let answer = self.connect_copy(&socket, address);
+        if matches!(answer, Ok(_) | Err(Errno::INPROGRESS)) {
+            self.notification.replace_descriptor(descriptor, &socket.file, closes_on_exec)?;
+            self.sockets()?.peers.insert(inode, socket.in_family(address));
+        }
+        answer
+    }
+
     fn connect_copy(&mut self, socket: &NewSocket, address: SocketAddr) -> Result<Answer> {
+        let address = self.resolve(address, socket.is_udp);
         let destination = self.destination(address.ip());
         if socket.is_udp {
-            let target = self.connect_udp(address)?;
+            let target = self.connect_new_udp(address)?;
             let source = socket.ensure_bound(self.host())?;
             self.sockets()?.udp_ports.insert(source);
             return socket.connect(target);

@@ -21,10 +21,15 @@ pub(crate) struct Sockets {
     pub(super) abandoned: HashSet<u64>,
     /// The address that each redirected socket believes to be connected to, by inode.
     pub(super) peers: HashMap<u64, SocketAddr>,
+    /// The inodes of the sockets whose connection is being refused, each with whether it is of IPv6.
+    pub(super) refused: HashMap<u64, bool>,
+    /// The address of a shared `localhost` that each public port stands for, by its number and whether it
+    /// is for UDP.
+    pub(super) localhost_ports: HashMap<(u16, bool), IpAddr>,
     /// The addresses at which the node has listened for TCP connections.
     pub(super) tcp_ports: HashSet<SocketAddrV4>,
     /// The addresses that the node has given to UDP sockets.
-    pub(super) udp_ports: HashSet<SocketAddrV4>,
+    pub(crate) udp_ports: HashSet<SocketAddrV4>,
     pub(super) unix_paths: HashSet<PathBuf>,
 }
 
@@ -94,6 +99,10 @@ impl NewSocket {
             self.bind(SocketAddrV4::new(host, 0))?;
         }
         self.local_address()
+    }
+
+    pub(super) fn blocks(&self) -> bool {
+        fcntl_getfl(&self.file).is_ok_and(|flags| !flags.contains(OFlags::NONBLOCK))
     }
 
     /// Begins to connect the socket. A caller that blocks then waits in its own call, which ignores
