@@ -7,6 +7,8 @@ const RESERVED_WORDS: [&str; 13] =
 /// Commands that may follow the server, and are never the server themselves.
 const TRAILING_COMMANDS: [&str; 10] =
     [":", "cd", "echo", "exit", "false", "kill", "printf", "rm", "sleep", "true"];
+/// Stands for `esac` among the closing characters.
+const CASE_END: char = '\0';
 
 /// Returns `script` as one shell command, with `exec` before its last command that can be
 /// the server. A script that runs a command with `exec`, ends in `wait` or handles the result of a
@@ -53,6 +55,13 @@ pub(crate) fn exec_server(script: &str) -> Option<String> {
     Some(format!("{{ {}{exec}{}\n}}", &script[..server], &script[server..]))
 }
 
+/// Returns whether a command begins with `keyword` at `offset`.
+fn is_keyword_at(script: &str, offset: usize, keyword: &str) -> bool {
+    let (before, rest) = script.split_at(offset);
+    rest.starts_with(keyword)
+        && before.trim_end_matches([' ', '\t']).ends_with(['(', ';', '&', '|', '\n'])
+}
+
 fn starts_with_assignment(text: &str) -> bool {
     text.trim_start_matches(|it: char| it.is_alphanumeric() || it == '_').starts_with('=')
 }
@@ -76,6 +85,9 @@ fn command_starts(script: &str) -> Vec<usize> {
         }
         match (open.last(), character) {
             _ if offset < document_end => {}
+            // A pattern of `case` ends with a parenthesis that closes nothing.
+            (Some(')'), 'c') if is_keyword_at(script, offset, "case ") => open.push(CASE_END),
+            (Some(&CASE_END), 'e') if is_keyword_at(script, offset, "esac") => drop(open.pop()),
             (Some(close), _) if *close == character => drop(open.pop()),
             (Some('\'' | '\n'), _) => {}
             (_, '\\') if !open.is_empty() || rest.starts_with('\n') => drop(characters.next()),
@@ -139,7 +151,12 @@ mod tests {
             "if true; then echo 1; fi\n",
             "cat <<-'E' | head -1 # c\n1\n'; ./a\n\tE\n",
         ];
-        let arguments = ["'a;b'", "\"a && $(echo \";\")\"", "$(: || :) ${X:-a;b} a\\; 2>&1"];
+        let arguments = [
+            "'a;b'",
+            "\"a && $(echo \";\")\"",
+            "$(: || :) ${X:-a;b} a\\; 2>&1",
+            "$(case 1 in 1) : case a;; (*) :;; esac)",
+        ];
         let endings = [
             "",
             ";",
