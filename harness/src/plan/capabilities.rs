@@ -42,6 +42,8 @@ pub enum Hosting {
 pub enum MissingOperation {
     /// Compare-and-set, with the evidence that it is missing. Clients write the new value instead.
     Cas(String),
+    /// Reading a key that was never written, with its error. The final reads leave out such keys.
+    AbsentRead(String),
     /// An operation without which a built-in workload cannot run.
     Required {
         /// The name of the workload. Others may use `f` with arguments that the store accepts.
@@ -369,15 +371,25 @@ impl Capabilities {
     /// Returns the operations of the plan's workload that the store lacks, and that clients replace.
     pub(crate) fn missing_operations(&self, plan: &Plan) -> Vec<MissingOperation> {
         let uses_cas = plan.workload.custom().is_none() && plan.workload.functions.contains(&"cas");
-        let is_used = |it: &&MissingOperation| uses_cas && matches!(it, MissingOperation::Cas(_));
+        let is_used = |missing: &&MissingOperation| match missing {
+            MissingOperation::Cas(_) => uses_cas,
+            MissingOperation::AbsentRead(_) => plan.workload.can_avoid_absent_keys(),
+            MissingOperation::Required { .. } => false,
+        };
         self.missing_operations.iter().filter(is_used).cloned().collect()
     }
 
     /// Returns a sentence for each part of `plan` that cannot be tested on this store.
     pub fn notes(&self, plan: &Plan) -> Vec<String> {
-        let describe = |missing| {
-            let MissingOperation::Cas(why) = missing else { return None };
-            Some(format!("compare-and-set is not tested, only reads and writes: {why}"))
+        let describe = |missing| match missing {
+            MissingOperation::Cas(why) => {
+                Some(format!("compare-and-set is not tested, only reads and writes: {why}"))
+            }
+            MissingOperation::AbsentRead(why) => Some(format!(
+                "reads of absent keys are not tested, so a write that vanishes is noticed only if its key \
+                 stays unreadable; list such a response in `nil` unless errors look the same: {why}"
+            )),
+            MissingOperation::Required { .. } => None,
         };
         let mut notes: Vec<String> =
             self.missing_operations(plan).into_iter().filter_map(describe).collect();

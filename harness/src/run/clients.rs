@@ -32,7 +32,7 @@ pub(super) struct Clients {
     invoked_at: Vec<u64>,
     busy: usize,
     ended: u64,
-    /// The keys used so far.
+    /// The keys used so far, or only those that certainly exist, if the store cannot read the others.
     keys: FxHashSet<Value>,
     /// The operations that the store lacks, which are replaced before they are invoked.
     pub(super) missing_operations: Vec<MissingOperation>,
@@ -235,7 +235,8 @@ impl Clients {
         out: &mut EffectQueue,
     ) {
         self.missing_operations.iter().for_each(|missing| missing.substitute(&mut operation));
-        if !operation.key.as_ref().is_some_and(|key| self.keys.contains(key)) {
+        let is_known = operation.key.as_ref().is_some_and(|key| self.keys.contains(key));
+        if !is_known && self.reads_absent_keys() {
             self.keys.extend(operation.keys());
         }
         self.busy += 1;
@@ -243,6 +244,13 @@ impl Clients {
         self.invoked_at.resize(self.current.len(), 0);
         self.invoked_at[client] = out.now;
         out.push(Effect::Invoke { client, operation });
+    }
+
+    fn reads_absent_keys(&self) -> bool {
+        !self
+            .missing_operations
+            .iter()
+            .any(|missing| matches!(missing, MissingOperation::AbsentRead(_)))
     }
 
     pub(super) fn pending(&self, client: usize) -> Option<&Operation> {
@@ -280,6 +288,9 @@ impl Clients {
         let Some(operation) = self.current[client].take() else { return self.ended };
         self.busy -= 1;
         self.ended += 1;
+        if !self.reads_absent_keys() && matches!(answer.outcome, Outcome::Ok(_)) {
+            self.keys.extend(operation.keys());
+        }
         if let OperationSource::Generator(paced) = &mut self.source {
             paced.generator.observe_for(client, &operation, &answer.outcome);
             if let Some(next) = paced.generator.follow_up(&operation, &answer.outcome) {

@@ -351,6 +351,8 @@ pub struct Properties {
     pub survives_minority_of: u16,
     /// Whether the store is one of Rashomon's own, whose recovery is tested by rotating the leader.
     pub is_builtin: bool,
+    /// Whether the nodes share `localhost`, so that they must run on loopback addresses.
+    pub shares_localhost: bool,
     /// Executes the system's runs, if it has virtual time.
     pub virtual_time: Option<Arc<dyn VirtualTime>>,
 }

@@ -250,6 +250,15 @@ impl WorkloadName {
             (_, reads) => reads.of(keys),
         }
     }
+
+    /// Returns whether the workload can run on a store that cannot read an absent key: each operation has
+    /// one key, and none removes it.
+    #[doc(hidden)]
+    pub fn can_avoid_absent_keys(self) -> bool {
+        let updates = ["write", "append", "add", "increment"];
+        let has_plain_updates = updates.iter().any(|update| self.functions.contains(update));
+        self.custom.is_none() && has_plain_updates && self.name != "delete"
+    }
 }
 
 impl From<Custom> for WorkloadName {

@@ -67,7 +67,13 @@ fn create(
         (false, false) => sandbox,
     };
     let program = std::env::current_exe()?;
-    let Err(remedy) = check_namespaces(with_namespaces) else {
+    let (reason, remedy) = if stores.iter().any(|store| store.properties().shares_localhost) {
+        let remedy = "a store whose `port` differs between nodes runs without namespaces, and so do \
+                      those beside it; to have them, make its nodes listen on {address}";
+        ("each node has its own port", remedy.to_owned())
+    } else if let Err(remedy) = check_namespaces(with_namespaces) {
+        ("namespaces are unavailable", remedy.to_string())
+    } else {
         prepare(stores, &[])?;
         return Ok((with_namespaces(&program)?, None));
     };
@@ -82,7 +88,7 @@ fn create(
     let (command, guard) = sandbox_without_namespaces(&program)
         .map_err(|error| format!("nodes cannot run without namespaces here: {error}\n{remedy}"))?;
     write_stderr(format!(
-        "note: namespaces are unavailable, so the nodes run on loopback addresses, where other users \
+        "note: {reason}, so the nodes run on loopback addresses, where other users \
          of this machine can reach them. Client programs and commands can reach your own services. \
          {}. See `rashomon doctor`.\n",
         describe_protection(Protection::of_machine())

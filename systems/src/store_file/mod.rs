@@ -20,6 +20,7 @@ pub(crate) mod nodes;
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -39,6 +40,7 @@ use crate::client::api::{ClusterHandle, DatabaseApi, Endpoint, Endpoints, NotSer
 use crate::programs::{command_line, supporting_files};
 use clients::smoke_test::{self, Survey};
 use format::file::File;
+use format::ports::Ports;
 use nodes::cluster::StoreFileCluster;
 use nodes::external::ExternalCluster;
 use nodes::faults::CommandFaultInjector;
@@ -195,7 +197,10 @@ impl System for StoreFileDefinition {
     fn nodes(&self) -> (RangeInclusive<u16>, u16) {
         match u16::try_from(self.file.topology.running().count().max(self.file.nodes.len())).ok() {
             _ if self.file.command_setup.is_embedded => (1..=1, 1),
-            Some(0) | None => (1..=7, 3),
+            Some(0) | None => match &self.file.port {
+                Ports::Listed(ports) => (1..=ports.len() as u16, ports.len() as u16),
+                ports => (1..=ports.of_each().map_or(7, |ports| ports.len().min(7) as u16), 3),
+            },
             Some(fixed) => (fixed..=fixed, fixed),
         }
     }
@@ -238,6 +243,7 @@ impl System for StoreFileDefinition {
     fn properties(&self) -> Properties {
         let mut properties = Properties::default().surviving_minority(self.file.survives_minority);
         properties.has_unstated_clocks = !self.file.states_clocks;
+        properties.shares_localhost = self.file.port.of_each().is_some();
         properties
     }
 
@@ -501,6 +507,9 @@ impl System for StoreFileDefinition {
                         &mut survey,
                     )
                     .await;
+                    store
+                        .has_ambiguous_errors
+                        .store(survey.lacks_absent_reads(), Ordering::Relaxed);
                     let passed = result.is_ok().then_some(plan.workload);
                     survey.update(
                         &mut self.unimplemented.lock().unwrap_or_else(PoisonError::into_inner),

@@ -3,6 +3,7 @@
 
 mod deadlines;
 mod limits;
+mod localhost;
 mod loopback;
 mod variables;
 

@@ -2,7 +2,7 @@
 //! nodes of one database.
 
 use std::io;
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::process::ExitStatus;
 use std::time::Duration;
@@ -31,6 +31,22 @@ pub(crate) trait Database: DatabaseApi {
     /// Returns the client port of `node`. Override this if nodes use different ports.
     fn port_of(&self, _node: Node) -> u16 {
         self.port()
+    }
+
+    /// Whether the nodes share `localhost`, on which each has its own ports.
+    fn shares_localhost(&self) -> bool {
+        false
+    }
+
+    /// Whether the user has said how to tell that `node` is ready, which may then take long.
+    fn has_readiness_check(&self, _node: Node) -> bool {
+        false
+    }
+
+    /// Continues the sentence that the node of `endpoint` listens only on `addresses`, with what the user
+    /// should change. Returns `None` if Rashomon has chosen them, or if they may be temporary.
+    fn address_advice(&self, _endpoint: Endpoint, _addresses: &[SocketAddr]) -> Option<String> {
+        None
     }
 
     /// Returns the addresses that nodes have in addition to those of the virtual network.

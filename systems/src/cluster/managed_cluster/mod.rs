@@ -5,8 +5,10 @@
 //! A database defines how its nodes start ([`Database`]) and how to talk to them ([`DatabaseApi`]). This
 //! module starts the nodes, injects faults and monitors the processes.
 
+mod addresses;
 mod command_network;
 mod database;
+mod denials;
 mod health;
 mod node_files;
 mod setup_jobs;
@@ -180,16 +182,10 @@ fn check_network(hosts: &Hosts) -> Result<(), SystemError> {
     hosts.failure().map_or(Ok(()), |why| Err(SystemError::Missing(why)))
 }
 
-/// Adds the possible causes that lie in the network or its sandbox to `error`.
-fn explain_failed_start(error: SystemError, hosts: &Hosts) -> SystemError {
+/// Adds the possible `causes` to `error`.
+fn explain_failed_start(error: SystemError, mut causes: Vec<String>) -> SystemError {
     let text = error.to_string();
-    let mut causes = hosts.warnings();
-    if !hosts::has_namespaces() && text.contains("ermission denied") {
-        causes.push(
-            "without namespaces, a confined node can write only to its data directory and $TMPDIR"
-                .into(),
-        );
-    }
+    causes.retain(|cause| !text.contains(cause));
     match causes.is_empty() {
         true => error,
         false => SystemError::Missing(format!("{}\n{}", text.trim_end(), causes.join("\n"))),
@@ -249,6 +245,8 @@ pub(crate) struct ManagedCluster {
     directory: RunDir,
     /// Whether each node has its own virtual disk.
     has_disks: bool,
+    /// Whether some node may write only to its own directories.
+    is_confined: bool,
     supervision: NodeSupervisors,
     /// The data directories of the nodes.
     data: Vec<(Node, PathBuf)>,
@@ -277,6 +275,9 @@ impl ManagedCluster {
         let stages = database.start_groups(plan.nodes);
         let mut hosts = Hosts::open(stages.concat()).await.map_err(InjectError::from)?;
         hosts.add_fixed_addresses(&database.fixed_addresses()).await.map_err(InjectError::from)?;
+        if database.shares_localhost() {
+            hosts.share_localhost().map_err(InjectError::from)?;
+        }
         let has_disks = plan.faults.needs_disks() && rashomon_nemesis::can_mount_volumes();
         if has_disks {
             Node::first(plan.nodes)
@@ -300,6 +301,7 @@ impl ManagedCluster {
             ),
             directory: directory.clone(),
             has_disks,
+            is_confined: false,
             supervision,
             data: Vec::new(),
             preserves_data: false,
@@ -318,12 +320,21 @@ impl ManagedCluster {
         check_network(hosts)?;
         if let Err(error) = cluster.supervision.on_first_start_finished(hosts, served) {
             let nodes = cluster.faults.injector.nodes();
+            let mut causes = hosts.warnings();
+            causes.extend(denials::broken_rule(&error.to_string()).map(str::to_owned));
+            // While one node has exited, the others may not have opened all their ports.
+            if !matches!(error, SystemError::NotUp { .. }) {
+                let endpoints = cluster.handle.members.current();
+                causes
+                    .extend(endpoints.iter().filter_map(|node| cluster.describe_addresses(*node)));
+            }
             if matches!(error, SystemError::NotServing { .. })
                 && let Err(unsettled) = cluster.handle.settled(&nodes, &BTreeSet::new()).await
             {
-                return Err(SystemError::Missing(format!("{}: {error}", unsettled.why)));
+                let error = SystemError::Missing(format!("{}: {error}", unsettled.why));
+                return Err(explain_failed_start(error, causes));
             }
-            return Err(explain_failed_start(error, hosts));
+            return Err(explain_failed_start(error, causes));
         }
         if command_network::is_needed(plan, &cluster.handle.command_environment()) {
             let host = CommandHost::open(hosts, &cluster.database.published_ports()).await;
@@ -340,9 +351,10 @@ impl ManagedCluster {
     /// Starts the process of a node, and begins to monitor it.
     async fn launch(
         &mut self,
-        Endpoint { node, address }: Endpoint,
+        endpoint @ Endpoint { node, address }: Endpoint,
         launch: Launch,
     ) -> Result<(), SystemError> {
+        self.is_confined |= self.database.confinement(endpoint, &launch).is_some();
         server_version::note_launch(&launch);
         self.data.push((node, launch.data.clone()));
         self.faults.monitor.watch(node, launch.log.clone(), Some(address));
@@ -618,6 +630,10 @@ impl Cluster for ManagedCluster {
                 .report_replica_finding(finding, database.faults_that_may_lose_data());
         }
         let mut findings = self.faults.take_findings();
+        // A faulty disk can become read-only too.
+        if self.is_confined && !self.has_disks {
+            findings.iter_mut().for_each(denials::attribute_to_confinement);
+        }
         findings.extend(self.supervision.take_findings(self.faults.injector.hosts()));
         findings
     }

@@ -8,6 +8,7 @@ use rashomon_harness::run::live::with_causes;
 use rashomon_harness::system::{BoxFuture, Cluster, SystemError};
 use rashomon_nemesis::{Hit, Node};
 
+use super::addresses::AddressWatch;
 use super::{ManagedCluster, POLL_INTERVAL, ProcessState, attach_exchange, prepare_node_launch};
 use crate::cluster::monitor::{RestartLoop, startup_failure_lines};
 
@@ -73,6 +74,7 @@ impl ManagedCluster {
         must_serve: bool,
     ) -> Result<(), SystemError> {
         let (mut started, mut is_set_up) = (Instant::now(), false);
+        let mut addresses = AddressWatch::new();
         loop {
             if is_set_up && (!must_serve || self.has_started().await) {
                 return Ok(());
@@ -96,6 +98,7 @@ impl ManagedCluster {
                 return Err(error);
             }
             self.faults.restart_due_nodes().await?;
+            self.check_addresses(&mut addresses)?;
             if is_set_up && started.elapsed() > START_TIMEOUT {
                 let (seconds, logs) =
                     (START_TIMEOUT.as_secs(), self.directory.path().join("nodes"));
@@ -137,10 +140,6 @@ impl ManagedCluster {
             .startup_advice(node, status)
             .map(|it| format!("\n  {it}"))
             .unwrap_or_default();
-        if quoted.contains("Read-only file system") {
-            reason += "\n  confined nodes can write only to their own directories; a store file can \
-                       add directories with `private_directories` (docs/your-store.md#confinement)";
-        }
         if quoted.contains("/run/")
             && ["No such file", "not found"].iter().any(|words| quoted.contains(words))
         {

@@ -10,6 +10,7 @@ use serde::Deserialize;
 
 use super::compose::{self, Condition, Project, Service};
 use crate::store_file::format::file::File;
+use crate::store_file::format::ports::Ports;
 use crate::store_file::nodes::topology::NodeDescription;
 
 /// The `[services]` table, which says how the services of the Compose file are used.
@@ -108,14 +109,14 @@ impl File {
             service.is_setup &= !service.has_commands;
             templates.insert(service.name.clone(), found);
         }
-        let known_port = (!self.command_setup.lacks_port).then_some(self.port);
+        let known_port = (!self.command_setup.lacks_port).then_some(self.port.first());
         let [clients, faults] = self.services.select(&mut project, known_port)?;
         let servers =
             Vec::from_iter(project.services.iter().filter(|it| clients.contains(&it.group)));
         if self.command_setup.lacks_port
             && let Some(port) = compose::starter::guess_client_port(&servers)
         {
-            (self.port, self.command_setup.lacks_port) = (port, false);
+            (self.port, self.command_setup.lacks_port) = (Ports::Same(port), false);
         }
         self.services.number_services(&mut project);
         let services = std::mem::take(&mut project.services);
@@ -171,7 +172,12 @@ impl File {
             group: service.group.clone(),
             is_service: true,
             host_names: names.chain(service.addresses.iter().map(ToString::to_string)).collect(),
-            port: self.services.port_of(service, all, self.port, serves_clients),
+            port: Ports::Same(self.services.port_of(
+                service,
+                all,
+                self.port.first(),
+                serves_clients,
+            )),
             has_unknown_port: is_running && !has_known_port,
             serves_clients,
             takes_faults,
@@ -240,7 +246,7 @@ services:
                     "c".repeat(node.serves_clients.into()) + &"f".repeat(node.takes_faults.into());
                 match node.container.is_setup {
                     true => node.container.name.clone(),
-                    false => format!("{}:{}{uses}", node.container.name, node.port),
+                    false => format!("{}:{}{uses}", node.container.name, node.port.first()),
                 }
             };
             assert_eq!(

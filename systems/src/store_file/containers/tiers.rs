@@ -145,7 +145,7 @@ mod tests {
             faults.extend(node.takes_faults.then_some(name));
         }
         faults.sort();
-        format!("{} {} | {}", file.port, clients.join(" "), faults.join(" "))
+        format!("{} {} | {}", file.port.first(), clients.join(" "), faults.join(" "))
     }
 
     #[test]

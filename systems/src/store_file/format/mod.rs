@@ -4,6 +4,7 @@ pub(crate) mod address;
 pub(crate) mod environment;
 pub(crate) mod file;
 pub(crate) mod placeholder_check;
+pub(crate) mod ports;
 pub(crate) mod roles;
 #[cfg(feature = "schema")]
 pub(crate) mod schema;

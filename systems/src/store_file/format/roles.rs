@@ -8,6 +8,7 @@ use rashomon_nemesis::Node;
 use serde::{Deserialize, Deserializer, de::Error as _};
 
 use super::file::{File, RequestLine, Step};
+use super::ports::Ports;
 use super::template::{MemberScope, NodeScope, Template};
 use crate::store_file::containers::compose::{Attributes, Mount, MountSource, Service};
 use crate::store_file::nodes::topology::{NodeDescription, Topology};
@@ -150,7 +151,7 @@ impl File {
             group: role.name.clone(),
             is_service: false,
             host_names: name.filter(|_| self.host_names).into_iter().cloned().collect(),
-            port: role.port.unwrap_or(self.port),
+            port: role.port.map_or_else(|| self.port.clone(), Ports::Same),
             has_unknown_port: false,
             serves_clients,
             takes_faults,

@@ -6,6 +6,7 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde_json::{Value as Json, json};
 
 use super::file::{File, RequestLine};
+use super::ports::Ports;
 use super::template::{PlaceholderScope, Template};
 
 /// Returns the JSON Schema of a store file.
@@ -58,5 +59,16 @@ impl<S: PlaceholderScope> JsonSchema for RequestLine<S> {
 
     fn json_schema(_: &mut SchemaGenerator) -> Schema {
         with_placeholders::<S>("An HTTP method, a space, and a path or a URL.")
+    }
+}
+
+impl JsonSchema for Ports {
+    fn schema_name() -> Cow<'static, str> {
+        "Ports".into()
+    }
+
+    fn json_schema(generator: &mut SchemaGenerator) -> Schema {
+        let pattern = json!({ "type": "string" });
+        json_schema!({ "anyOf": [u16::json_schema(generator), pattern, Vec::<u16>::json_schema(generator)] })
     }
 }

@@ -56,6 +56,13 @@ pub(crate) fn locate_error(message: String, text: &str) -> FileError {
     }
 }
 
+/// Returns `path` with the first line of its `text` that sets `key`, if there is one.
+pub(crate) fn place_of(key: &str, path: &Path, text: &str) -> String {
+    let sets_key = |line: &str| line.split('=').next().map(str::trim) == Some(key);
+    let line = text.lines().position(sets_key).map(|index| format!(":{}", index + 1));
+    format!("{}{}", path.display(), line.unwrap_or_default())
+}
+
 impl File {
     /// Checks that the entries of `files` exist next to the store file at `path`, which contains
     /// `text`. A stored run is exempt, because it lacks the files that it did not save.
@@ -272,6 +279,9 @@ impl File {
     }
 
     fn check_node_settings(&self) -> Result<(), String> {
+        if self.port.of_each().is_some() && (!self.starts_nodes() || self.compose.is_some()) {
+            return Err("`port` can differ between nodes only if `start` starts them".into());
+        }
         self.check_containers()?;
         let lacks_services = self.compose.is_some() && self.project.is_none();
         let groups = self.topology.groups().into_iter().map(|(first, _)| &*first.group);

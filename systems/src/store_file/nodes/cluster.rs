@@ -2,7 +2,7 @@
 //! queries.
 
 use std::path::{Path, PathBuf};
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -53,6 +53,8 @@ pub(crate) struct StoreFileCluster {
     prefix: Option<Arc<str>>,
     /// Request statistics, collected only for external nodes.
     pub(crate) traffic: RequestStats,
+    /// Whether the store's errors look like its answer for an absent key.
+    pub(crate) has_ambiguous_errors: Arc<AtomicBool>,
     pub(crate) leader_cache: LeaderCache,
     pub(crate) active: custom_faults::ActiveFaults,
     #[cfg(target_os = "linux")]
@@ -88,6 +90,7 @@ impl StoreFileCluster {
             start_time: StartTime::default(),
             prefix: (!file.starts_nodes()).then(external::new_key_prefix),
             traffic: RequestStats::default(),
+            has_ambiguous_errors: Arc::default(),
             leader_cache: LeaderCache::default(),
             active: custom_faults::ActiveFaults::default(),
             #[cfg(target_os = "linux")]
@@ -409,8 +412,9 @@ impl DatabaseApi for StoreFileCluster {
         self.file.leader.is_some()
     }
 
+    /// An ambiguous error may mean that the node is not the leader.
     fn final_reads_stay_on_one_node(&self) -> bool {
-        true
+        !self.has_ambiguous_errors.load(Ordering::Relaxed)
     }
 
     fn retries_safe(&self) -> bool {

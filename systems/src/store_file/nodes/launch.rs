@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 use std::io;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 
@@ -16,7 +16,7 @@ use super::cluster::StoreFileCluster;
 use super::command::SHELL;
 use super::server_command::exec_server;
 use super::topology::NodeDescription;
-use super::{host_names, steps};
+use super::{host_names, private_view, steps};
 use crate::client::api::{Endpoint, Endpoints};
 use crate::cluster::after_restart::AfterRestartStatus;
 use crate::cluster::managed_cluster::{
@@ -153,7 +153,11 @@ impl StoreFileCluster {
         }
         let start = self.fill(start, endpoint, endpoints);
         script += &exec_server(&start).unwrap_or(start);
-        Ok(vec![SHELL.into(), "-c".into(), script.into(), self.directory.as_os_str().into()])
+        let directory = match self.file.confine && !hosts::has_namespaces() {
+            true => private_view::create(&self.directory, &scratch.join("view"))?,
+            false => self.directory.to_path_buf(),
+        };
+        Ok(vec![SHELL.into(), "-c".into(), script.into(), directory.into()])
     }
 
     /// Applies the stop signal of `service` or its `image`, or notes that it cannot be sent.
@@ -203,11 +207,41 @@ impl StoreFileCluster {
 
 impl Database for StoreFileCluster {
     fn port(&self) -> u16 {
-        self.file.port
+        self.file.port.first()
     }
 
     fn port_of(&self, node: Node) -> u16 {
-        self.file.topology.node(node).port
+        self.file.topology.node(node).port.of(node)
+    }
+
+    fn shares_localhost(&self) -> bool {
+        self.file.port.of_each().is_some()
+    }
+
+    fn has_readiness_check(&self, node: Node) -> bool {
+        self.file.topology.node(node).ready.is_some()
+    }
+
+    fn address_advice(&self, endpoint: Endpoint, addresses: &[SocketAddr]) -> Option<String> {
+        let description = self.file.topology.node(endpoint.node);
+        // An entry point may run a temporary server.
+        if description.has_unknown_port || description.start.is_none() {
+            return None;
+        }
+        let place = &self.file.port_place;
+        let is_private = |address: &SocketAddr| {
+            address.ip() != endpoint.address.ip() && address.ip().is_loopback()
+        };
+        Some(match !self.shares_localhost() && addresses.iter().all(is_private) {
+            true => format!(
+                "which is its private localhost. Make it listen on {{address}}, or let the nodes share \
+                 localhost: give each its own port in {place}, as in `port = \"900{{number}}\"`"
+            ),
+            false => format!(
+                "not on port {}: correct `port` in {place}, or set `ready` if the node is only slow",
+                endpoint.address.port()
+            ),
+        })
     }
 
     fn monitoring_rules(&self) -> Rules {
@@ -299,8 +333,14 @@ impl Database for StoreFileCluster {
         let found = endpoints.iter().find(|endpoint| endpoint.node == node).copied();
         let endpoint = found.unwrap_or(Endpoint {
             node,
-            address: (address_of(node, endpoints), self.file.port).into(),
+            address: (address_of(node, endpoints), self.port()).into(),
         });
+        if self.shares_localhost() && endpoint.address.port() == 0 {
+            return Err(io::Error::other(format!(
+                "{}: `port` gives no port to {node}; add one to its list",
+                self.file.port_place
+            )));
+        }
         let (settings, data) =
             (self.file.topology.node(node), managed_cluster::data_directory(directory, node));
         let scratch = scratch_directory(&data);

@@ -14,6 +14,8 @@ pub(crate) mod leader;
 #[cfg(target_os = "linux")]
 pub(crate) mod namespaces;
 #[cfg(target_os = "linux")]
+mod private_view;
+#[cfg(target_os = "linux")]
 mod project;
 pub(crate) mod request_stats;
 pub(crate) mod server_command;

@@ -7,15 +7,12 @@ use rashomon_nemesis::hosts::Protection;
 use super::topology::NodeDescription;
 use crate::cluster::managed_cluster::why_root_needs_namespaces;
 use crate::store_file::format::file::File;
+use crate::store_file::format::validation::place_of;
 
 /// Returns the first setting of `file`, which is at `path`, that needs namespaces, with its line.
 pub(crate) fn why_needed(file: &File, path: &Path) -> Option<String> {
     let text = std::fs::read_to_string(path).unwrap_or_default();
-    let place = |key: &str| {
-        let sets_key = |line: &str| line.split('=').next().map(str::trim) == Some(key);
-        let line = text.lines().position(sets_key).map(|index| format!(":{}", index + 1));
-        format!("{}{}", path.display(), line.unwrap_or_default())
-    };
+    let place = |key: &str| place_of(key, path, &text);
     let any_node = |has: fn(&NodeDescription) -> bool| file.topology.descriptions().any(has);
     let mounting = [
         ("compose", "a Compose file", any_node(|node| node.is_service)),

@@ -7,6 +7,7 @@ use rashomon_nemesis::Node;
 
 use crate::store_file::containers::compose::Service;
 use crate::store_file::format::file::{RequestLine, Step};
+use crate::store_file::format::ports::Ports;
 use crate::store_file::format::template::{MemberScope, NodeScope, Template};
 
 /// Maximum length of a node's name, which is Linux's limit for a host name.
@@ -24,7 +25,7 @@ pub(crate) struct NodeDescription {
     pub(crate) is_service: bool,
     /// Its own host names, with the main name first. A fixed address counts as a name.
     pub(crate) host_names: Vec<String>,
-    pub(crate) port: u16,
+    pub(crate) port: Ports,
     /// Whether `port` is only a guess, so that only the process is watched.
     pub(crate) has_unknown_port: bool,
     pub(crate) serves_clients: bool,

@@ -31,6 +31,7 @@ use tokio::task::JoinSet;
 use super::smoke_test::SMOKE_TEST_KEY;
 use super::written_values::WrittenValues;
 use crate::client::api::{Connection, Endpoint, Endpoints, SessionKind, TIMEOUT};
+use crate::store_file::format::ports::owner_on_localhost;
 use crate::store_file::format::template::node_placeholder_value;
 use crate::store_file::nodes::command::NodeCommandTemplate;
 pub(crate) use process::StartTime;
@@ -322,7 +323,11 @@ impl ClientProcesses {
         let is_match = |endpoint: &&Endpoint| {
             names.iter().any(|name| node_placeholder_value(endpoint, name) == text)
         };
-        self.endpoints.iter().find(is_match).map(|endpoint| endpoint.node)
+        let named = self.endpoints.iter().find(is_match).map(|endpoint| endpoint.node);
+        named.or_else(|| {
+            let (host, port) = text.trim_end_matches('/').rsplit_once(':').unwrap_or(("", text));
+            owner_on_localhost(host.rsplit('/').next()?, port.parse().ok()?, &self.endpoints)
+        })
     }
 }
 

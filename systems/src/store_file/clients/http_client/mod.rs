@@ -44,6 +44,7 @@ use crate::client::tls::HttpsClient;
 use crate::client::tls_failure::{FAILED, SendError};
 use crate::programs::message_limits::MAX_MESSAGE_BYTES;
 use crate::store_file::format::file::{File, Request};
+use crate::store_file::format::ports::owner_on_localhost;
 use crate::store_file::format::template::{node_placeholder_value, operation_placeholder_value};
 use absence::Absence;
 use classify::{Classified, Rules};
@@ -560,7 +561,9 @@ impl HttpConnection {
             it.address.port() == port && names.any(|name| url_host(&name) == host)
         });
         // A name that several nodes share identifies none of them.
-        let first = named.next()?;
+        let Some(first) = named.next() else {
+            return owner_on_localhost(host, port, &self.endpoints);
+        };
         named.all(|it| it.address == first.address).then_some(first.node)
     }
 }

@@ -34,6 +34,9 @@ pub(super) const VISIBILITY_TIMEOUT: Duration = Duration::from_secs(3);
 const JOINING_TIMEOUT: Duration = Duration::from_secs(5);
 /// Number of rejections after which the store is taken to lack compare-and-set.
 const CAS_REJECTIONS: u32 = 5;
+/// Number of reads of an absent key that must fail, each followed by a successful read of a written
+/// key, before the store is taken to answer them with an error.
+const ABSENT_FAILURES: u32 = 2;
 /// The key that the smoke test writes. No workload uses it.
 pub(crate) const SMOKE_TEST_KEY: &str = "rehearsal";
 /// The queue message that the smoke test sends. No workload uses it.
@@ -155,18 +158,22 @@ impl WriteReadCheck {
     /// Returns the write and read that test `workload`, or `None` if the workload does not read
     /// values back by key.
     fn of(workload: WorkloadName, value: i64) -> Option<Self> {
+        Self::on_key(workload, SMOKE_TEST_KEY, value)
+    }
+
+    fn on_key(workload: WorkloadName, key: &str, value: i64) -> Option<Self> {
         let (one, list) = (Value::Int(value), Value::list([Value::Int(value)]));
         let has = |f: &str| workload.functions.contains(&f);
         let on_key = |f: &str, read: &str, expected_value: Value| {
-            let read = Operation::read(read, SMOKE_TEST_KEY.into());
+            let read = Operation::read(read, Value::text(key));
             Some(WriteReadCheck {
-                write: Operation::new(f, SMOKE_TEST_KEY.into(), value),
+                write: Operation::new(f, Value::text(key), value),
                 read,
                 expected_value,
             })
         };
         let transaction = |step: Step, expected_value: Value| {
-            let read = Operation::transaction([Step::read(SMOKE_TEST_KEY.into())]);
+            let read = Operation::transaction([Step::read(Value::text(key))]);
             Some(WriteReadCheck { write: Operation::transaction([step]), read, expected_value })
         };
         match () {
@@ -175,12 +182,19 @@ impl WriteReadCheck {
             () if has("add") => on_key("add", "read", list),
             () if has("increment") => on_key("increment", "read", one),
             () if workload.model == "list-append" => {
-                transaction(Step::append(SMOKE_TEST_KEY.into(), value), list)
+                transaction(Step::append(Value::text(key), value), list)
             }
-            () if has(TRANSACTION) => transaction(Step::write(SMOKE_TEST_KEY.into(), value), one),
+            () if has(TRANSACTION) => transaction(Step::write(Value::text(key), value), one),
             () => None,
         }
     }
+}
+
+/// The state of the smoke test's key.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Key {
+    Absent,
+    Written,
 }
 
 struct SmokeTest<'a> {
@@ -207,7 +221,26 @@ impl SmokeTest<'_> {
 
     /// Reads until `wanted` accepts the value or the deadline passes. Returns the last value read.
     async fn read_until(&mut self, wanted: impl Fn(&Value) -> bool) -> Result<Value, SystemError> {
+        self.read_key(wanted, Key::Written).await
+    }
+
+    /// Returns whether a key can be written and then read.
+    async fn reads_written_key(&mut self) -> bool {
+        let key = format!("written-{SMOKE_TEST_KEY}");
+        let Some(check) = WriteReadCheck::on_key(self.workload, &key, 1) else { return false };
+        matches!(self.client.perform(&check.write).await.outcome, Outcome::Ok(_))
+            && matches!(self.client.perform(&check.read).await.outcome, Outcome::Ok(value) if !value.is_nil())
+    }
+
+    /// Like [`Self::read_until`]. If the `key` is absent and only written keys can be read, notes that and
+    /// returns nil.
+    async fn read_key(
+        &mut self,
+        wanted: impl Fn(&Value) -> bool,
+        key: Key,
+    ) -> Result<Value, SystemError> {
         let read = self.read.clone();
+        let mut absent_failures = 0;
         // Errors of the client program are not transient, so give up after three.
         let (mut attempts_left, mut last_error) = (3, String::new());
         loop {
@@ -225,7 +258,18 @@ impl SmokeTest<'_> {
             if why != TIMEOUT || last_error.is_empty() {
                 last_error = why;
             }
-            attempts_left -= i32::from(last_error.starts_with(CLIENT_ERROR_PREFIX));
+            let is_client_error = last_error.starts_with(CLIENT_ERROR_PREFIX);
+            attempts_left -= i32::from(is_client_error);
+            let is_rejection = !is_client_error && last_error != TIMEOUT;
+            if key == Key::Absent && is_rejection && self.workload.can_avoid_absent_keys() {
+                absent_failures =
+                    if self.reads_written_key().await { absent_failures + 1 } else { 0 };
+                if absent_failures == ABSENT_FAILURES {
+                    self.survey.missing.push(MissingOperation::AbsentRead(last_error));
+                    self.extend_deadline();
+                    return Ok(Value::Nil);
+                }
+            }
             if attempts_left == 0 || !self.wait_for_retry().await {
                 return Err(setup_error(&format!("no read succeeds: {last_error}")));
             }
@@ -237,10 +281,11 @@ impl SmokeTest<'_> {
         probe: WriteReadCheck,
         initial: &Value,
     ) -> Result<(), SystemError> {
-        let before = self.read_until(|_| true).await?;
+        let before = self.read_key(|_| true, Key::Absent).await?;
         if !before.is_nil() && before != *initial {
             let why = "set `nil` in `[read]` to the responses that mean a missing key, \
-                       or return null from the client";
+                       or return null from the client; if the value is left from an earlier run, keep \
+                       the nodes' files in {data}, or set `confine = true`";
             return Err(setup_error(&format!(
                 "a key that was never written reads as {before}: {why}"
             )));

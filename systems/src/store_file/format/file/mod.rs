@@ -19,10 +19,11 @@ use toml::Spanned;
 
 use super::address::Address;
 use super::environment;
+use super::ports::Ports;
 use super::roles::Role;
 use super::settings::{self, CLOCKS_SETTING};
 use super::template::{ListFormat, MemberScope, NodeScope, Template};
-use super::validation::locate_error;
+use super::validation::{locate_error, place_of};
 use super::vary::SettingValues;
 use crate::cluster::monitor::{ExpectedExit, Pattern, Rules};
 use crate::store_file::clients::custom_workloads::{CustomOperation, Workload};
@@ -180,9 +181,13 @@ pub(crate) struct File {
     /// The commands that inject faults into external nodes.
     #[serde(default)]
     pub(crate) faults: FaultCommands,
-    /// The port on which started nodes serve clients. Default: 8080.
-    #[serde(default = "default_port")]
-    pub(crate) port: u16,
+    /// The port on which started nodes serve clients. Default: 8080. If it differs between nodes, as in
+    /// `"900{number}"` or `[9000, 9001, 9002]`, they share `localhost`.
+    #[serde(default)]
+    pub(crate) port: Ports,
+    /// The file and the line that set `port`, for messages.
+    #[serde(skip)]
+    pub(crate) port_place: String,
     /// The format of one node in `{nodes}` and `{peers}`. Default: `{address}`.
     #[serde(default = "default_member")]
     pub(crate) member: Template<MemberScope>,
@@ -373,10 +378,6 @@ pub(crate) enum NodeSelector {
     All,
 }
 
-fn default_port() -> u16 {
-    8080
-}
-
 /// Whether `name` is a valid name for an action, role, workload or fault.
 pub(crate) fn is_valid_name(name: &str) -> bool {
     name.starts_with(|it: char| it.is_ascii_lowercase())
@@ -419,7 +420,8 @@ impl File {
         directory: &Path,
         settings: &[(String, String)],
     ) -> Result<(Self, Vec<WorkloadName>), FileError> {
-        let file = Self::parse(text, settings)?;
+        let file =
+            File { port_place: place_of("port", path, text), ..Self::parse(text, settings)? };
         file.check_files(path, text)?;
         let file = file.with_services(directory, settings, text)?;
         let workloads = file.command_workloads(directory).map_err(|why| locate_error(why, text))?;
@@ -718,7 +720,7 @@ request = "PUT /{key}"
     fn a_store_supports_the_operations_in_its_file() {
         let store = file(STORE);
         assert_eq!(store.functions(), ["cas", "get", "read", "write"]);
-        assert_eq!(store.port, 8080);
+        assert_eq!(store.port, Ports::Same(8080));
         assert!(store.guarantees.linearizable);
         let program = file("nodes = [\"localhost:7001\"]\nclient = \"./client {address}\"");
         assert!(program.functions().len() > 5, "{:?}", program.functions());

@@ -78,7 +78,7 @@ pub(crate) struct Survey {
     /// Number of keys that have been used only once.
     fresh_keys: u32,
     /// The result: one operation for each workload that the program does not implement.
-    missing: Vec<MissingOperation>,
+    pub(super) missing: Vec<MissingOperation>,
 }
 
 impl Survey {
@@ -86,6 +86,11 @@ impl Survey {
     pub(crate) fn new(workloads: impl Iterator<Item = WorkloadName>, timeout: Duration) -> Self {
         let unproven = workloads.filter_map(Probe::of).collect();
         Survey { unproven, slow_failure: timeout * 3 / 4, ..Survey::default() }
+    }
+
+    /// Returns whether the smoke test could read only keys that it had written.
+    pub(crate) fn lacks_absent_reads(&self) -> bool {
+        self.missing.iter().any(|missing| matches!(missing, MissingOperation::AbsentRead(_)))
     }
 
     /// Adds the result to the operations that are `known` to be missing. If the smoke test has
