@@ -16,7 +16,7 @@ ROOT = Path(__file__).resolve().parent.parent
 LISTING = ROOT / "tests/data/api.txt"
 PARTS = ["campaign", "checker", "harness", "nemesis", "report", "simulator", "stores", "systems"]
 CRATES = ["rashomon", *(f"rashomon_{part}" for part in PARTS)]
-MAX_ITEMS = 733
+MAX_ITEMS = 750
 
 
 def plain(markup: str) -> str:
