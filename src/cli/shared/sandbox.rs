@@ -72,7 +72,7 @@ fn create(
                       those beside it; to have them, make its nodes listen on {address}";
         ("each node has its own port", remedy.to_owned())
     } else if let Err(remedy) = check_namespaces(with_namespaces) {
-        ("namespaces are unavailable", remedy.to_string())
+        ("namespaces are unavailable", remedy)
     } else {
         prepare(stores, &[])?;
         return Ok((with_namespaces(&program)?, None));

@@ -23,6 +23,7 @@ const LOSES_RESULTS: u8 = 7;
 const JOINS_UNNOTICED: u8 = 8;
 /// Serves nothing from a transfer until it has reached its successor.
 const WAITS_FOR_SUCCESSOR: u8 = 9;
+const CORRECT: u8 = 10;
 
 /// What the nodes of each kind of [`Baton`] have done.
 static EVENTS: Mutex<BTreeMap<u8, Vec<String>>> = Mutex::new(BTreeMap::new());
@@ -231,9 +232,18 @@ fn an_error_of_an_action_is_no_violation_but_a_panic_is() {
 }
 
 #[test]
-fn a_transfer_that_loses_data_is_a_violation() {
-    let test = with_steps::<Baton<FORGETS_AT_TRANSFER>>(2, &["transfer to n2"]).simulated();
-    assert_fails(test, "VIOLATION", &["transfer"]);
+fn every_pair_of_an_action_and_a_fault_gives_the_true_verdict() {
+    let actions = ["add", "remove n2", "retire n2", "admin compact on n2"];
+    // This store sends no messages between transfers, so a fault of a link would have no effect.
+    let faults = ["kill n2", "pause n2"];
+    for (action, fault) in actions.iter().flat_map(|action| faults.map(|fault| (action, fault))) {
+        let fault = format!("{fault} for 500ms");
+        let steps = ["add", WAIT, &fault, action, WAIT, "wait 300ms", "transfer to n3"];
+        println!("{steps:?}");
+        with_steps::<Baton<CORRECT>>(2, &steps).simulated().run();
+        let forgetful = with_steps::<Baton<FORGETS_AT_TRANSFER>>(2, &steps).simulated();
+        assert_fails(forgetful, "VIOLATION", &[]);
+    }
 }
 
 #[test]
