@@ -80,6 +80,10 @@ impl ScheduleShrinker<'_> {
             }
         }
         self.begin_round(0);
+        if self.is_sequence() && !self.is_long_sequence() {
+            // One repeated fault may be enough, although no single step can be removed.
+            self.try_excerpts(CANDIDATES_MAX)?;
+        }
         if self.best.repeated_cycle().is_some() {
             let once = self.best.with_steps(self.steps.clone());
             self.try_schedule(once, self.steps.clone())?;
