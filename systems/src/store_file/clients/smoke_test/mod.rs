@@ -34,8 +34,8 @@ pub(super) const VISIBILITY_TIMEOUT: Duration = Duration::from_secs(3);
 const JOINING_TIMEOUT: Duration = Duration::from_secs(5);
 /// Number of rejections after which the store is taken to lack compare-and-set.
 const CAS_REJECTIONS: u32 = 5;
-/// Number of reads of an absent key that must fail, each followed by a successful read of a written
-/// key, before the store is taken to answer them with an error.
+/// Number of keys in a row that must be readable only once written, before the store is taken to answer
+/// a read of an absent key with an error.
 const ABSENT_FAILURES: u32 = 2;
 /// The key that the smoke test writes. No workload uses it.
 pub(crate) const SMOKE_TEST_KEY: &str = "rehearsal";
@@ -224,11 +224,12 @@ impl SmokeTest<'_> {
         self.read_key(wanted, Key::Written).await
     }
 
-    /// Returns whether a key can be written and then read.
-    async fn reads_written_key(&mut self) -> bool {
-        let key = format!("written-{SMOKE_TEST_KEY}");
+    /// Returns whether the new key with this `number` cannot be read before it is written, but afterwards.
+    async fn reads_only_once_written(&mut self, number: u32) -> bool {
+        let key = format!("written-{number}-{SMOKE_TEST_KEY}");
         let Some(check) = WriteReadCheck::on_key(self.workload, &key, 1) else { return false };
-        matches!(self.client.perform(&check.write).await.outcome, Outcome::Ok(_))
+        !matches!(self.client.perform(&check.read).await.outcome, Outcome::Ok(_))
+            && matches!(self.client.perform(&check.write).await.outcome, Outcome::Ok(_))
             && matches!(self.client.perform(&check.read).await.outcome, Outcome::Ok(value) if !value.is_nil())
     }
 
@@ -240,7 +241,7 @@ impl SmokeTest<'_> {
         key: Key,
     ) -> Result<Value, SystemError> {
         let read = self.read.clone();
-        let mut absent_failures = 0;
+        let (mut new_keys, mut absent_failures) = (0, 0);
         // Errors of the client program are not transient, so give up after three.
         let (mut attempts_left, mut last_error) = (3, String::new());
         loop {
@@ -262,8 +263,9 @@ impl SmokeTest<'_> {
             attempts_left -= i32::from(is_client_error);
             let is_rejection = !is_client_error && last_error != TIMEOUT;
             if key == Key::Absent && is_rejection && self.workload.can_avoid_absent_keys() {
-                absent_failures =
-                    if self.reads_written_key().await { absent_failures + 1 } else { 0 };
+                new_keys += 1;
+                let needs_write = self.reads_only_once_written(new_keys).await;
+                absent_failures = if needs_write { absent_failures + 1 } else { 0 };
                 if absent_failures == ABSENT_FAILURES {
                     self.survey.missing.push(MissingOperation::AbsentRead(last_error));
                     self.extend_deadline();
