@@ -197,6 +197,17 @@ enum Key {
     Written,
 }
 
+/// The progress in finding out whether the store answers a read of an absent key with an error.
+#[derive(Default)]
+struct AbsenceTrial {
+    /// The number of the key that is being tried.
+    key: u32,
+    /// Whether a read of that key was rejected before its first write.
+    was_rejected: bool,
+    /// The number of keys in a row that could be read only once written.
+    confirmed: u32,
+}
+
 struct SmokeTest<'a> {
     client: &'a mut dyn Client,
     workload: WorkloadName,
@@ -224,13 +235,26 @@ impl SmokeTest<'_> {
         self.read_key(wanted, Key::Written).await
     }
 
-    /// Returns whether the new key with this `number` cannot be read before it is written, but afterwards.
-    async fn reads_only_once_written(&mut self, number: u32) -> bool {
-        let key = format!("written-{number}-{SMOKE_TEST_KEY}");
+    /// Continues the `trial` of a key. Returns whether enough keys could be read only once written.
+    async fn reads_only_written_keys(&mut self, trial: &mut AbsenceTrial) -> bool {
+        let key = format!("written-{}-{SMOKE_TEST_KEY}", trial.key);
         let Some(check) = WriteReadCheck::on_key(self.workload, &key, 1) else { return false };
-        !matches!(self.client.perform(&check.read).await.outcome, Outcome::Ok(_))
-            && matches!(self.client.perform(&check.write).await.outcome, Outcome::Ok(_))
+        if !trial.was_rejected {
+            let outcome = self.client.perform(&check.read).await.outcome;
+            if !matches!(outcome, Outcome::Fail(why) | Outcome::Info(why) if why != TIMEOUT) {
+                trial.confirmed = 0;
+                return false;
+            }
+            trial.was_rejected = true;
+        }
+        // A write may become visible late, so the key stays on trial until it has been read.
+        if matches!(self.client.perform(&check.write).await.outcome, Outcome::Ok(_))
             && matches!(self.client.perform(&check.read).await.outcome, Outcome::Ok(value) if !value.is_nil())
+        {
+            (trial.key, trial.was_rejected) = (trial.key + 1, false);
+            trial.confirmed += 1;
+        }
+        trial.confirmed == ABSENT_FAILURES
     }
 
     /// Like [`Self::read_until`]. If the `key` is absent and only written keys can be read, notes that and
@@ -241,7 +265,7 @@ impl SmokeTest<'_> {
         key: Key,
     ) -> Result<Value, SystemError> {
         let read = self.read.clone();
-        let (mut new_keys, mut absent_failures) = (0, 0);
+        let mut trial = AbsenceTrial::default();
         // Errors of the client program are not transient, so give up after three.
         let (mut attempts_left, mut last_error) = (3, String::new());
         loop {
@@ -262,15 +286,14 @@ impl SmokeTest<'_> {
             let is_client_error = last_error.starts_with(CLIENT_ERROR_PREFIX);
             attempts_left -= i32::from(is_client_error);
             let is_rejection = !is_client_error && last_error != TIMEOUT;
-            if key == Key::Absent && is_rejection && self.workload.can_avoid_absent_keys() {
-                new_keys += 1;
-                let needs_write = self.reads_only_once_written(new_keys).await;
-                absent_failures = if needs_write { absent_failures + 1 } else { 0 };
-                if absent_failures == ABSENT_FAILURES {
-                    self.survey.missing.push(MissingOperation::AbsentRead(last_error));
-                    self.extend_deadline();
-                    return Ok(Value::Nil);
-                }
+            if key == Key::Absent
+                && is_rejection
+                && self.workload.can_avoid_absent_keys()
+                && self.reads_only_written_keys(&mut trial).await
+            {
+                self.survey.missing.push(MissingOperation::AbsentRead(last_error));
+                self.extend_deadline();
+                return Ok(Value::Nil);
             }
             if attempts_left == 0 || !self.wait_for_retry().await {
                 return Err(setup_error(&format!("no read succeeds: {last_error}")));

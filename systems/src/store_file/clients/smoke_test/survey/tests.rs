@@ -170,6 +170,31 @@ async fn a_store_that_is_unavailable_for_a_while_lacks_nothing() {
 }
 
 #[tokio::test]
+async fn errors_for_absent_keys_are_recognised_however_late_a_write_shows() {
+    for late_reads in [0, 1, 3] {
+        let reads_since_write = std::sync::Mutex::new(BTreeMap::new());
+        let defect = move |operation: &Operation, _| {
+            let mut reads = reads_since_write.lock().unwrap();
+            if &*operation.f != "read" {
+                reads.entry(operation.key_name()).or_insert(0);
+                return None;
+            }
+            let is_visible = reads.get_mut(&operation.key_name()).is_some_and(|count| {
+                *count += 1;
+                *count > late_reads
+            });
+            (!is_visible).then(|| rejection("no"))
+        };
+        let mut client =
+            MockClient { data: BTreeMap::new(), defect: Box::new(defect), performed: 0 };
+        let mut survey = Survey::new(workloads(), AMPLE_TIME);
+        let deadline = Instant::now() + AMPLE_TIME;
+        let result = run(&mut client, WorkloadName::default(), false, deadline, &mut survey).await;
+        assert!(result.is_ok() && survey.lacks_absent_reads(), "{late_reads}: {result:?}");
+    }
+}
+
+#[tokio::test]
 async fn nothing_is_missing_without_a_rejection_and_a_write_that_works() {
     let (register, time) = (WorkloadName::default(), Duration::from_millis(300));
     let nothing_works = survey(register, time, |_, _| Some(rejection("unsupported"))).await;
