@@ -222,7 +222,7 @@ fn store_file_errors_include_a_remedy() {
     let requests = good.split_once("[read]").expect("a [read] table").1;
     let good = format!("nodes = [\"{}\"]\n[read]{requests}", node.address);
     for (right, wrong, code, words) in [
-        ("nil = [\"404\"]", "", 4, "no read succeeds: 404"),
+        ("nil = [\"404\"]", "", 0, "in `nil` unless errors look the same: 404"),
         ("[\"409\"]", "[]\nok = [\"2xx\", \"409\"]", 4, "responses that mean a mismatch"),
         ("{key}", "{kye}", 2, "mine.toml, line 3: unknown placeholder {kye}; known: {key}"),
         ("[cas]", "[swap]", 2, "unknown field `swap`"),
@@ -231,7 +231,8 @@ fn store_file_errors_include_a_remedy() {
         dir.write("mine.toml", good.replacen(right, wrong, 1));
         let run = dir.rashomon(&["test", "--store", "mine.toml", "--time-limit", "1s"]);
         assert_eq!(run.code(), Some(code), "{wrong}\n{}", run.full_output());
-        assert!(run.stderr.contains(words), "{wrong}\n{}", run.full_output());
+        let message = if code == 0 { &run.stdout } else { &run.stderr };
+        assert!(message.contains(words), "{wrong}\n{}", run.full_output());
     }
 }
 
