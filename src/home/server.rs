@@ -20,6 +20,7 @@ use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{Html, IntoResponse, Redirect, Response};
 use axum::routing::get;
 use futures_util::stream::{Stream, unfold};
+use percent_encoding::percent_decode_str;
 use rashomon_report::html::home::{render, render_files};
 use tokio::net::TcpListener;
 use tokio::sync::broadcast;
@@ -250,27 +251,13 @@ fn render_directory_listing(root: &Path, directory: &Path) -> Option<String> {
 /// Resolves the URL `path` to a file or directory inside `root`. Returns `None` if it lies outside,
 /// even through symlinks.
 fn resolve_url_path(root: &Path, path: &str) -> Option<PathBuf> {
-    let path = PathBuf::from(percent_decode(path.trim_start_matches('/'))?);
+    let path = percent_decode_str(path.trim_start_matches('/')).decode_utf8().ok()?;
+    let path = Path::new(&*path);
     if path.components().any(|part| !matches!(part, Component::Normal(_))) {
         return None;
     }
     let real = fs::canonicalize(root.join(path)).ok()?;
     (real.starts_with(root) && real != root).then_some(real)
-}
-
-/// Percent-decodes a URL path.
-fn percent_decode(path: &str) -> Option<String> {
-    let mut bytes = Vec::with_capacity(path.len());
-    let mut rest = path.bytes();
-    while let Some(byte) = rest.next() {
-        if byte != b'%' {
-            bytes.push(byte);
-            continue;
-        }
-        let digits = [rest.next()?, rest.next()?];
-        bytes.push(u8::from_str_radix(std::str::from_utf8(&digits).ok()?, 16).ok()?);
-    }
-    String::from_utf8(bytes).ok().filter(|path| !path.contains('\0'))
 }
 
 /// Returns the content type and security policy headers for `path`, which is relative to the served

@@ -4,6 +4,8 @@
 use std::fmt::{self, Display, Write};
 use std::path::Path;
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+
 /// Escapes a value for HTML content or a quoted attribute.
 pub(crate) fn escape_html<T: Display>(value: T) -> HtmlEscaped<T> {
     HtmlEscaped(value)
@@ -51,8 +53,14 @@ fn sanitise_char(c: char) -> char {
 
 /// Formats a relative path as a URL. The leading `./` stops a colon from being read as a scheme.
 pub(crate) fn relative_url(path: &Path) -> String {
-    let path = path.display().to_string();
-    format!("./{}", path.replace('%', "%25").replace('#', "%23").replace('?', "%3F"))
+    format!("./{}", percent_encode(&path.to_string_lossy()))
+}
+
+/// Percent-encodes `text` for the path or the fragment of a URL.
+pub(crate) fn percent_encode(text: &str) -> impl Display {
+    const ENCODED: &AsciiSet =
+        &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b':').remove(b'/');
+    utf8_percent_encode(text, ENCODED)
 }
 
 /// Escapes text for XML content or a quoted attribute. XML cannot represent control characters, so

@@ -2,10 +2,11 @@
 //! data and uses relative links, so it also works without a server.
 
 use std::fmt::Write;
+use std::path::Path;
 
 use super::assets;
 use super::markup::script_safe_json;
-use crate::document::escape::escape_html;
+use crate::document::escape::{escape_html, relative_url};
 use crate::home::Home;
 use rashomon_harness::figures::count;
 
@@ -55,16 +56,15 @@ pub fn render_files(run: &str, files: &[(String, Option<u64>)]) -> String {
         run = escape_html(run),
     );
     for (name, length) in files {
-        // Escape URL metacharacters. The leading `./` stops a colon from being read as a scheme.
-        let link = name.replace('%', "%25").replace('?', "%3f").replace('#', "%23");
+        let link = relative_url(Path::new(name));
         let (end, length) = match length {
             Some(length) => ("", count(*length as usize)),
             None => ("/", String::new()),
         };
-        let (link, name) = (escape_html(link), escape_html(name));
+        let name = escape_html(name);
         let _ = write!(
             page,
-            "<tr><td><a href=\"./{link}{end}\">{name}{end}</a></td><td class=\"number\">{length}</td></tr>"
+            "<tr><td><a href=\"{link}{end}\">{name}{end}</a></td><td class=\"number\">{length}</td></tr>"
         );
     }
     page + "</table></main></body></html>\n"

@@ -38,7 +38,7 @@ pub use timeline::process_stride::stride;
 
 pub use crate::deprecated::hunt_page as hunt;
 
-use crate::document::escape::{escape_html, prose_html};
+use crate::document::escape::{escape_html, percent_encode, prose_html};
 use crate::document::html::with_glossary_tooltip;
 use rashomon_checker::Explanation;
 use rashomon_harness::cause::Cause;
@@ -433,22 +433,6 @@ fn counterexample_caption(
         );
     }
     sentences
-}
-
-/// Percent-encodes `text` for use in a URL.
-fn percent_encode(text: &str) -> String {
-    let mut encoded = String::new();
-    for byte in text.bytes() {
-        match byte {
-            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'_' | b'.' | b':' => {
-                encoded.push(char::from(byte));
-            }
-            _ => {
-                let _ = write!(encoded, "%{byte:02X}");
-            }
-        }
-    }
-    encoded
 }
 
 /// Returns the caption sentence that states whether the drawn operations form a minimal

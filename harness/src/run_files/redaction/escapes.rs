@@ -53,18 +53,6 @@ pub(super) fn read(text: &[u8]) -> Option<Escape> {
     }
 }
 
-/// Returns `text` with each `%XX` replaced by its byte.
-pub(super) fn percent_decode(text: &str) -> String {
-    let (mut decoded, mut rest) = (Vec::new(), text.as_bytes());
-    while let Some(&first) = rest.first() {
-        let escape = read(rest).filter(|_| first == b'%');
-        let Escape { bytes, length } = escape.unwrap_or(Escape { bytes: vec![first], length: 1 });
-        decoded.extend(bytes);
-        rest = &rest[length..];
-    }
-    String::from_utf8_lossy(&decoded).into_owned()
-}
-
 /// Returns the bytes of `text` before `end`, if they are few enough for a sequence.
 fn before(end: u8, text: &[u8]) -> Option<&[u8]> {
     text.get(..text.iter().take(MAX_LENGTH - 1).position(|byte| *byte == end)?)

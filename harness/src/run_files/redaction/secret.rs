@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use super::escapes::percent_decode;
+use percent_encoding::percent_decode_str;
 
 /// The endings of the last word of a secret variable's name.
 const SECRET_ENDINGS: [&str; 15] = [
@@ -76,7 +76,8 @@ impl Secret {
         let passwords = in_logins
             .chain(text.split_whitespace().filter_map(password_in_address))
             .chain(in_parameters);
-        let values = passwords.flat_map(|password| [percent_decode(password), password.to_owned()]);
+        let decoded = |password| percent_decode_str(password).decode_utf8_lossy().into_owned();
+        let values = passwords.flat_map(|password| [decoded(password), password.to_owned()]);
         values.map(|value| Secret { placeholder: "{password}".into(), value }).collect()
     }
 

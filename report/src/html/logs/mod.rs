@@ -17,8 +17,8 @@ use rashomon_harness::run::logs;
 use rashomon_harness::run::run_dir::{RunDir, utc};
 use rashomon_nemesis::verbs;
 
-use super::{Operations, Page, percent_encode};
-use crate::document::escape::escape_html;
+use super::{Operations, Page};
+use crate::document::escape::{escape_html, percent_encode};
 
 /// Limits as (log lines on the page, bytes read from each node's log). The first pair applies to a
 /// violation, and the second to other verdicts.

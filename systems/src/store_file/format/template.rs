@@ -9,6 +9,7 @@ use std::path::PathBuf;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use rashomon_checker::history::exact_json;
 use rashomon_harness::operation::Operation;
 use rashomon_harness::run::run_dir::RunDir;
@@ -244,11 +245,9 @@ impl Template<OperationScope> {
 
 /// Encodes every byte but the unreserved characters of RFC 3986, section 2.3.
 fn percent_encode(text: &str) -> String {
-    let encode = |byte: u8| match byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-        true => char::from(byte).to_string(),
-        false => format!("%{byte:02X}"),
-    };
-    text.bytes().map(encode).collect()
+    const ENCODED: &AsciiSet =
+        &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+    utf8_percent_encode(text, ENCODED).to_string()
 }
 
 /// Splits `role:NAME|host` into the role's name and the optional format after `|`. That format
