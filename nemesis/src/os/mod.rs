@@ -20,6 +20,8 @@ pub mod proxy_variables;
 #[doc(hidden)]
 pub mod runner;
 pub(crate) mod runtime_sockets;
+#[cfg(target_os = "linux")]
+pub(crate) mod seccomp;
 #[doc(hidden)]
 pub mod shortage;
 #[cfg(target_os = "linux")]

@@ -29,7 +29,6 @@ mod network;
 mod nftables;
 mod packet_filter;
 mod sandbox;
-mod seccomp;
 mod switch;
 mod tcp_reset;
 mod written_files;
@@ -77,10 +76,10 @@ pub use loopback::{
 };
 pub use sandbox::sandbox_with_user_ids;
 pub use sandbox::{privileged_sandbox, sandbox};
-pub use seccomp::seccomp_listener_error;
 pub use written_files::WrittenFiles;
 
 pub use crate::deprecated::renamed::hosts::*;
+pub use crate::os::seccomp::seccomp_listener_error;
 
 /// The pseudo-node that stands for the clients and the test harness, which run outside the nodes'
 /// network namespaces. Schedules cannot name it.

@@ -41,6 +41,7 @@ use crate::language::fault::crash_point::{CrashPoint, Hit, SeenPoint};
 use crate::language::nodes::Node;
 use crate::os::architecture;
 use crate::os::process::Launch;
+use crate::os::seccomp;
 use armed_points::ArmedPoints;
 use process_image::ProcessImage;
 use refused_calls::RefusedCalls;
@@ -50,7 +51,6 @@ use symbols::SymbolTable;
 use syscalls::{FileEffect, FileSyscall};
 use tracer::Tracer;
 
-pub(crate) use ptrace::add_seccomp_filter;
 pub use refused_calls::RefusedCall;
 pub(crate) use sanitizers::disable_leak_detection;
 
@@ -371,14 +371,14 @@ impl Supervisor {
     pub(crate) fn command(program: &Path, args: &[OsString]) -> Command {
         let mut command = Command::new("/bin/sh");
         command.args(["-c", r#"read -r _ && exec "$0" "$@""#]).arg(program).args(args);
-        ptrace::add_seccomp_filter(&mut command, syscalls::seccomp_filter());
+        seccomp::install_before_exec(&mut command, syscalls::seccomp_filter());
         command
     }
 
     /// Makes `command` behave like [`Supervisor::command`] without a shell, which an image may lack
     /// and which would drop variables such as `discovery.type`. Needs Linux 5.9.
     pub(crate) fn wait_for_tracer(command: &mut Command) {
-        add_seccomp_filter(command, syscalls::seccomp_filter());
+        seccomp::install_before_exec(command, syscalls::seccomp_filter());
         ptrace::wait_before_exec(command);
     }
 

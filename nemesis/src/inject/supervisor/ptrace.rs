@@ -1,5 +1,5 @@
-//! Wrappers for the system calls that tracing needs: ptrace, waitpid and seccomp. All unsafe code
-//! of the supervisor is in this module.
+//! Wrappers for the system calls that tracing needs: ptrace and waitpid. All unsafe code of the
+//! supervisor is in this module.
 //!
 //! Every function passes the kernel either no pointer, or one to a local buffer of the size that
 //! the call writes.
@@ -10,7 +10,7 @@ use std::io;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 
-use libc::{c_long, sock_filter, sock_fprog};
+use libc::c_long;
 
 use crate::os::architecture::REGISTERS;
 
@@ -80,10 +80,10 @@ pub(super) fn signal_thread(process: Tid, thread: Tid, signal: i32) -> io::Resul
 }
 
 /// Copies the register `set` of `thread` from or to `values`, as `request` says.
-fn transfer_registers<T>(request: c_long, thread: Tid, set: usize, values: &mut [T]) -> Option<()> {
+fn transfer_registers(request: c_long, thread: Tid, set: usize, values: &mut [u64]) -> Option<()> {
     let mut buffer =
         libc::iovec { iov_base: values.as_mut_ptr().cast(), iov_len: size_of_val(values) };
-    // SAFETY: the kernel reads or writes at most `iov_len` bytes, and all callers pass integers.
+    // SAFETY: the kernel reads or writes at most `iov_len` bytes, and any bits are a valid `u64`.
     let result = unsafe { libc::syscall(libc::SYS_ptrace, request, thread, set, &raw mut buffer) };
     (result == 0).then_some(())
 }
@@ -147,7 +147,8 @@ impl Registers {
     /// Skips the system call that the thread is about to make, which then returns `errno`.
     pub(super) fn fail_syscall(mut self, thread: Tid, errno: i32) {
         match REGISTERS.syscall_number_set {
-            Some(set) => _ = transfer_registers(PTRACE_SETREGSET, thread, set, &mut [-1_i32]),
+            // The kernel reads only the size of this set, which is 32 bits.
+            Some(set) => _ = transfer_registers(PTRACE_SETREGSET, thread, set, &mut [u64::MAX]),
             None => self.0[REGISTERS.syscall_number] = u64::MAX,
         }
         self.0[REGISTERS.result] = (-i64::from(errno)).cast_unsigned();
@@ -170,22 +171,6 @@ pub(super) fn wait_for_tracee(block: bool) -> io::Result<Option<(Tid, i32)>> {
         0 => Ok(None),
         thread => Ok(Some((thread, status))),
     }
-}
-
-/// Makes `command` install the seccomp `filter` just before it executes its program.
-pub(crate) fn add_seccomp_filter(command: &mut Command, filter: Vec<sock_filter>) {
-    let install = move || {
-        let program = sock_fprog { len: filter.len() as u16, filter: filter.as_ptr().cast_mut() };
-        let (mode, flags) = (libc::SECCOMP_SET_MODE_FILTER, libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW);
-        // SAFETY: the kernel only reads `program` and the instructions, which the closure owns.
-        let has_failed = unsafe {
-            libc::prctl(libc::PR_SET_NO_NEW_PRIVS, 1_usize, 0_usize, 0_usize, 0_usize) != 0
-                || libc::syscall(libc::SYS_seccomp, mode, flags, &raw const program) != 0
-        };
-        if has_failed { Err(io::Error::last_os_error()) } else { Ok(()) }
-    };
-    // SAFETY: the closure runs between fork and exec, where it neither allocates nor takes a lock.
-    unsafe { command.pre_exec(install) };
 }
 
 /// Makes `command` wait for one byte on its standard input just before it executes its program.

@@ -10,7 +10,8 @@ use libc::{c_long, sock_filter};
 
 use super::own_signals::CRASH_SIGNALS;
 use super::ptrace::{Registers, Tid};
-use crate::os::architecture::{self, AUDIT_NUMBER};
+use crate::os::architecture;
+use crate::os::seccomp::bpf::{self, ALLOW, TRACE, if_argument_has, if_argument_is, if_call};
 
 /// How a system call identifies its file, with the index of the relevant argument.
 #[derive(Clone, Copy, Debug)]
@@ -117,43 +118,22 @@ pub(super) fn async_io_call(registers: &Registers) -> Option<&'static str> {
 /// Returns the seccomp filter that stops a thread at [`SYSCALLS`] and [`ASYNC_IO_SYSCALLS`], and
 /// when it sends one of the [`CRASH_SIGNALS`].
 pub(super) fn seccomp_filter() -> Vec<sock_filter> {
-    let instruction = |code: u32, k: u32, jt, jf| sock_filter { code: code as u16, jt, jf, k };
-    let load = |offset| instruction(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, offset, 0, 0);
-    let skip_unless = |test: u32, k, count| instruction(libc::BPF_JMP | test, k, 0, count);
-    let result = |action| instruction(libc::BPF_RET, action, 0, 0);
-    let allow = result(libc::SECCOMP_RET_ALLOW);
-    let mut filter =
-        vec![load(4), instruction(libc::BPF_JMP | libc::BPF_JEQ, AUDIT_NUMBER, 1, 0), allow];
-    filter.push(load(0));
+    let mut filter = bpf::start(ALLOW);
     for TracedSyscall(number, _, _, effect) in &SYSCALLS {
-        // The call is trapped only if each listed argument has one of the given bits set.
-        let conditions = match *effect {
+        let body = match *effect {
             FileEffect::Open(flags) if *number != OPENAT2 => {
-                vec![(flags, libc::O_CREAT | libc::O_TRUNC)]
+                if_argument_has(flags, libc::O_CREAT | libc::O_TRUNC, &[TRACE])
             }
-            FileEffect::Map => vec![(3, libc::MAP_SHARED)],
-            FileEffect::Protect => vec![(2, libc::PROT_WRITE)],
-            _ => Vec::new(),
+            FileEffect::Map => if_argument_has(3, libc::MAP_SHARED, &[TRACE]),
+            FileEffect::Protect => if_argument_has(2, libc::PROT_WRITE, &[TRACE]),
+            _ => vec![TRACE],
         };
-        let mut body = vec![result(libc::SECCOMP_RET_TRACE), allow];
-        for (argument, bits) in conditions {
-            let test = skip_unless(libc::BPF_JSET, bits.cast_unsigned(), body.len() as u8 - 1);
-            body.splice(..0, [load(16 + 8 * argument as u32), test]);
-        }
-        filter.push(skip_unless(libc::BPF_JEQ, *number as u32, body.len() as u8));
-        filter.extend(body);
+        filter.extend(if_call(*number, &body));
     }
-    for (number, _) in ASYNC_IO_SYSCALLS {
-        filter.push(skip_unless(libc::BPF_JEQ, number as u32, 1));
-        filter.push(result(libc::SECCOMP_RET_TRACE));
-    }
-    let kill = libc::SYS_kill as u32;
-    filter.extend([skip_unless(libc::BPF_JEQ, kill, 1 + 2 * CRASH_SIGNALS.len() as u8), load(24)]);
-    for signal in CRASH_SIGNALS {
-        filter.push(skip_unless(libc::BPF_JEQ, signal.cast_unsigned(), 1));
-        filter.push(result(libc::SECCOMP_RET_TRACE));
-    }
-    filter.push(allow);
+    filter.extend(ASYNC_IO_SYSCALLS.iter().flat_map(|(number, _)| if_call(*number, &[TRACE])));
+    let crashes = CRASH_SIGNALS.map(|signal| if_argument_is(1, signal.cast_unsigned(), &[TRACE]));
+    filter.extend(if_call(libc::SYS_kill, &crashes.concat()));
+    filter.push(ALLOW);
     filter
 }
 

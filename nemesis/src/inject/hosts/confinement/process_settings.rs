@@ -16,8 +16,8 @@ use rustix::process::{Gid, Resource, Rlimit, Uid, getrlimit, setrlimit};
 use rustix::thread::{UnshareFlags, move_into_link_name_space};
 
 use super::{Confinement, drop_capabilities, mounts};
-use crate::inject::supervisor::add_seccomp_filter;
 use crate::os::child::on_thread;
+use crate::os::seccomp::{self, bpf};
 
 /// The names of resource limits, as Docker's `ulimits` has them.
 const LIMITS: [(&str, Resource); 16] = [
@@ -113,13 +113,9 @@ fn write_file(path: &CStr, text: &str) -> io::Result<()> {
 
 /// Returns the seccomp filter that makes each of `syscalls` return 0 without effect.
 pub(super) fn skip_syscalls(syscalls: &[libc::c_long]) -> Vec<sock_filter> {
-    let instruction = |code: u32, k, jf| sock_filter { code: code as u16, jt: 0, jf, k };
-    let mut filter = vec![instruction(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, 0, 0)];
-    for number in syscalls {
-        filter.push(instruction(libc::BPF_JMP | libc::BPF_JEQ, *number as u32, 1));
-        filter.push(instruction(libc::BPF_RET, libc::SECCOMP_RET_ERRNO, 0));
-    }
-    filter.push(instruction(libc::BPF_RET, libc::SECCOMP_RET_ALLOW, 0));
+    let mut filter = bpf::start(bpf::ALLOW);
+    filter.extend(syscalls.iter().flat_map(|number| bpf::if_call(*number, &[bpf::SKIP])));
+    filter.push(bpf::ALLOW);
     filter
 }
 
@@ -197,7 +193,7 @@ impl Confinement {
         unsafe { command.pre_exec(apply) };
         if *ignores_id_changes {
             let skipped = [OWNER_AND_GROUP_SYSCALLS, user_syscalls].concat();
-            add_seccomp_filter(command, skip_syscalls(&skipped));
+            seccomp::install_before_exec(command, skip_syscalls(&skipped));
         }
     }
 

@@ -16,11 +16,9 @@ use super::process_namespace::Init;
 use super::process_settings::{USER_SYSCALLS, skip_syscalls};
 use super::user_switches::{USER_SWITCH_LOOP, UserSwitches};
 use super::{Confinement, User};
-use crate::inject::hosts::seccomp::{
-    self, Answer, if_equal, install, install_with_listener, instruction, load, load_argument,
-    result, seccomp_listener_error,
-};
 use crate::os::crash_signal::{CrashSignal, FATAL_SIGNALS};
+use crate::os::seccomp::bpf::{self, ALLOW, REPORT, SKIP, if_argument_is, if_call};
+use crate::os::seccomp::{self, Answer, install, install_with_listener, seccomp_listener_error};
 
 /// The system calls that send a signal, each with the index of the argument that is the signal.
 const SIGNAL_SYSCALLS: [(c_long, usize); 3] =
@@ -29,27 +27,22 @@ const SIGNAL_SYSCALLS: [(c_long, usize); 3] =
 /// Returns the filter that reports fatal signals to process 1. If `fixed_user` is given, it also
 /// skips the [`USER_SYSCALLS`], and reports those that name another user.
 fn seccomp_filter(fixed_user: Option<u32>) -> Vec<sock_filter> {
-    const ARCHITECTURE_IS_64_BIT: u32 = 1 << 31;
-    let (allow, report) = (result(libc::SECCOMP_RET_ALLOW), result(libc::SECCOMP_RET_USER_NOTIF));
-    let is_64_bit = instruction(libc::BPF_JMP | libc::BPF_JSET, ARCHITECTURE_IS_64_BIT, 1, 0);
-    let mut filter = vec![load(4), is_64_bit, allow, load(0)];
+    let mut filter = bpf::start(ALLOW);
     for (number, signal_index) in SIGNAL_SYSCALLS {
-        let mut body = vec![load_argument(signal_index)];
-        body.extend(FATAL_SIGNALS.iter().flat_map(|signal| if_equal(*signal as u32, &[report])));
+        let report = |signal: i32| if_argument_is(signal_index, signal.cast_unsigned(), &[REPORT]);
+        let mut body = FATAL_SIGNALS.map(report).concat();
         // `tkill` names only a thread, and the others first name the process.
         if number != libc::SYS_tkill {
-            body = [vec![load_argument(0)], if_equal(1, &body)].concat();
+            body = if_argument_is(0, 1, &body);
         }
-        body.push(allow);
-        filter.extend(if_equal(number as u32, &body));
+        filter.extend(if_call(number, &body));
     }
     if let Some(user) = fixed_user {
-        let skip = [result(libc::SECCOMP_RET_ERRNO)];
-        let keeps_user = [if_equal(user, &skip), if_equal(u32::MAX, &skip)].concat();
-        let body = [vec![load_argument(0)], keeps_user, vec![report]].concat();
-        filter.extend(USER_SYSCALLS.iter().flat_map(|number| if_equal(*number as u32, &body)));
+        let mut body = [user, u32::MAX].map(|kept| if_argument_is(0, kept, &[SKIP])).concat();
+        body.push(REPORT);
+        filter.extend(USER_SYSCALLS.iter().flat_map(|number| if_call(*number, &body)));
     }
-    filter.push(allow);
+    filter.push(ALLOW);
     filter
 }
 

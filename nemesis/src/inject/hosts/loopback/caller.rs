@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::io::{Errno, Result};
 
-use crate::inject::hosts::seccomp::Notification;
+use crate::os::seccomp::Notification;
 use crate::os::shortage::Shortage;
 
 /// The size of the largest socket address, `sockaddr_storage`.

@@ -6,10 +6,11 @@ use std::process::Command;
 use std::sync::mpsc;
 
 use super::{SharedRoutes, protection, sandbox, socket_calls};
-use crate::inject::hosts::{Confinement, seccomp};
+use crate::inject::hosts::Confinement;
 use crate::language::nodes::Node;
 use crate::os::child::on_thread;
 use crate::os::process_set::ProcessSet;
+use crate::os::seccomp;
 
 /// A node's loopback address, and the restrictions on where it can write files.
 #[derive(Debug)]

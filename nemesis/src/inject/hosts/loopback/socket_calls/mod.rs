@@ -18,11 +18,9 @@ use rustix::net::{AddressFamily, SocketFlags, SocketType, sockopt};
 
 use super::caller::{Address, Caller};
 use super::routes::Routes;
-use crate::inject::hosts::seccomp::{
-    self, Answer, Notification, if_equal, instruction, load, load_argument, result,
-};
 use crate::language::nodes::Node;
-use crate::os::architecture::AUDIT_NUMBER;
+use crate::os::seccomp::bpf::{self, ALLOW, REPORT, if_argument_is, if_call};
+use crate::os::seccomp::{self, Answer, Notification};
 use crate::os::shortage::Shortage;
 use crate::os::socket_options::bind_without_port;
 use sockets::NewSocket;
@@ -31,25 +29,20 @@ pub(super) use sockets::Sockets;
 
 /// Returns the filter that reports the calls which create a socket or name an address.
 pub(super) fn filter() -> Vec<sock_filter> {
-    let allow = result(libc::SECCOMP_RET_ALLOW);
-    let report = result(libc::SECCOMP_RET_USER_NOTIF);
-    let unknown = result(libc::SECCOMP_RET_ERRNO | libc::ENOSYS.cast_unsigned());
-    // The calls of a 32-bit program have other numbers, and those of io_uring cannot be seen.
-    let is_native = instruction(libc::BPF_JMP | libc::BPF_JEQ, AUDIT_NUMBER, 1, 0);
-    let mut filter = vec![load(4), is_native, unknown, load(0)];
-    let mut add =
-        |number: c_long, body: &[sock_filter]| filter.extend(if_equal(number as u32, body));
+    let unknown = bpf::fail(libc::ENOSYS);
+    let mut filter = bpf::start(unknown);
+    let mut add = |number: c_long, body: &[sock_filter]| filter.extend(if_call(number, body));
+    // A filter cannot see the calls of io_uring.
     add(libc::SYS_io_uring_setup, &[unknown]);
-    let families =
-        [libc::AF_INET, libc::AF_INET6].map(|family| if_equal(family as u32, &[report])).concat();
-    add(libc::SYS_socket, &[&[load_argument(0)], &families[..], &[allow]].concat());
-    add(libc::SYS_sendto, &[&[load_argument(5)], &if_equal(0, &[allow])[..], &[report]].concat());
+    let report_family = |family: i32| if_argument_is(0, family.cast_unsigned(), &[REPORT]);
+    add(libc::SYS_socket, &[libc::AF_INET, libc::AF_INET6].map(report_family).concat());
+    add(libc::SYS_sendto, &[if_argument_is(5, 0, &[ALLOW]), vec![REPORT]].concat());
     for number in [libc::SYS_bind, libc::SYS_listen, libc::SYS_connect, libc::SYS_getpeername] {
-        add(number, &[report]);
+        add(number, &[REPORT]);
     }
-    add(libc::SYS_sendmsg, &[report]);
-    add(libc::SYS_sendmmsg, &[report]);
-    filter.push(allow);
+    add(libc::SYS_sendmsg, &[REPORT]);
+    add(libc::SYS_sendmmsg, &[REPORT]);
+    filter.push(ALLOW);
     filter
 }
 

@@ -10,7 +10,7 @@ use rustix::io::{Errno, Result};
 use rustix::net::sockopt;
 
 use super::Caller;
-use crate::inject::hosts::seccomp::Answer;
+use crate::os::seccomp::Answer;
 
 /// What is known about the sockets of one node.
 #[derive(Debug, Default)]

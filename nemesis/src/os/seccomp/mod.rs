@@ -1,38 +1,21 @@
-//! Seccomp filters that report system calls to a listener, which answers them in the kernel's place
-//! (`seccomp_unotify(2)`).
+//! Installs seccomp filters, and answers the system calls that they report to a listener in the
+//! kernel's place (`seccomp_unotify(2)`).
 
 #![allow(unsafe_code)]
 
+pub(crate) mod bpf;
+
 use std::io;
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
+use std::os::unix::process::CommandExt;
+use std::process::Command;
 use std::sync::LazyLock;
 
 use libc::{c_long, seccomp_notif, seccomp_notif_resp, sock_filter, sock_fprog};
 use rustix::io::Errno;
 
-pub(super) fn instruction(code: u32, k: u32, jt: u8, jf: u8) -> sock_filter {
-    sock_filter { code: code as u16, jt, jf, k }
-}
-
-pub(super) fn load(offset: usize) -> sock_filter {
-    instruction(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, offset as u32, 0, 0)
-}
-
-pub(super) fn load_argument(index: usize) -> sock_filter {
-    load(16 + 8 * index)
-}
-
-pub(super) fn result(action: u32) -> sock_filter {
-    instruction(libc::BPF_RET, action, 0, 0)
-}
-
-/// Returns instructions that run `body` only if the loaded word is `value`.
-pub(super) fn if_equal(value: u32, body: &[sock_filter]) -> Vec<sock_filter> {
-    [&[instruction(libc::BPF_JMP | libc::BPF_JEQ, value, 0, body.len() as u8)], body].concat()
-}
-
 /// Applies `filter` to the calling thread and its future children. Returns the kernel's result.
-pub(super) fn install(filter: &[sock_filter], flags: libc::c_ulong) -> io::Result<c_long> {
+pub(crate) fn install(filter: &[sock_filter], flags: libc::c_ulong) -> io::Result<c_long> {
     let program = sock_fprog { len: filter.len() as u16, filter: filter.as_ptr().cast_mut() };
     let flags = flags | libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW;
     let mode = libc::SECCOMP_SET_MODE_FILTER;
@@ -43,8 +26,18 @@ pub(super) fn install(filter: &[sock_filter], flags: libc::c_ulong) -> io::Resul
     }
 }
 
+/// Makes `command` install `filter` just before it executes its program.
+pub(crate) fn install_before_exec(command: &mut Command, filter: Vec<sock_filter>) {
+    let apply = move || {
+        rustix::thread::set_no_new_privs(true)?;
+        install(&filter, 0).map(drop)
+    };
+    // SAFETY: the closure runs between fork and exec, where it neither allocates nor takes a lock.
+    unsafe { command.pre_exec(apply) };
+}
+
 /// Like [`install`], but returns the descriptor on which `filter` reports calls.
-pub(super) fn install_with_listener(filter: &[sock_filter]) -> io::Result<OwnedFd> {
+pub(crate) fn install_with_listener(filter: &[sock_filter]) -> io::Result<OwnedFd> {
     // With this flag of Linux 5.19, no signal handler restarts a call that is being answered.
     let flags = libc::SECCOMP_FILTER_FLAG_NEW_LISTENER;
     let number = install(filter, flags | libc::SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV)
@@ -60,7 +53,7 @@ pub fn seccomp_listener_error() -> Option<&'static io::Error> {
         // A filter cannot be removed, so it gets a thread of its own.
         let probe = || {
             rustix::thread::set_no_new_privs(true)?;
-            install_with_listener(&[result(libc::SECCOMP_RET_ALLOW)])
+            install_with_listener(&[bpf::ALLOW])
         };
         let probed = std::thread::spawn(probe).join();
         probed.unwrap_or_else(|panic| std::panic::resume_unwind(panic)).err()
@@ -70,7 +63,7 @@ pub fn seccomp_listener_error() -> Option<&'static io::Error> {
 
 /// The answer to a reported system call.
 #[derive(Debug)]
-pub(super) enum Answer {
+pub(crate) enum Answer {
     /// The kernel makes the call.
     Continue,
     /// The call is skipped, and returns this.
@@ -81,7 +74,7 @@ pub(super) enum Answer {
 
 /// Keeps signals away from the calling thread. If one interrupted an [`Answer::Descriptor`], the call
 /// could return without its descriptor.
-pub(super) fn block_signals() {
+pub(crate) fn block_signals() {
     let mut signals = std::mem::MaybeUninit::uninit();
     // SAFETY: the first call initialises the set, and the second only reads it.
     unsafe {
@@ -91,7 +84,7 @@ pub(super) fn block_signals() {
 }
 
 /// Returns the next call that `listener` reports, unless a signal has interrupted it.
-pub(super) fn receive(listener: &OwnedFd) -> Option<seccomp_notif> {
+pub(crate) fn receive(listener: &OwnedFd) -> Option<seccomp_notif> {
     // SAFETY: the structure consists of integers, and the kernel requires them to be zero.
     let mut call: seccomp_notif = unsafe { std::mem::zeroed() };
     // SAFETY: the kernel writes one `seccomp_notif`.
@@ -102,22 +95,22 @@ pub(super) fn receive(listener: &OwnedFd) -> Option<seccomp_notif> {
 
 /// A reported call that has not been answered.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Notification<'a> {
-    pub(super) listener: &'a OwnedFd,
-    pub(super) id: u64,
+pub(crate) struct Notification<'a> {
+    pub(crate) listener: &'a OwnedFd,
+    pub(crate) id: u64,
 }
 
 impl Notification<'_> {
     /// Returns whether the caller still waits for the answer. If not, its ID may have been reused, and
     /// an error about it may be due to its end.
-    pub(super) fn is_valid(self) -> bool {
+    pub(crate) fn is_valid(self) -> bool {
         let request = libc::SECCOMP_IOCTL_NOTIF_ID_VALID;
         // SAFETY: the kernel reads one `u64`.
         unsafe { libc::ioctl(self.listener.as_raw_fd(), request, &raw const self.id) == 0 }
     }
 
     /// Makes the caller's `descriptor` refer to `file`.
-    pub(super) fn replace_descriptor(
+    pub(crate) fn replace_descriptor(
         self,
         descriptor: i32,
         file: &OwnedFd,
@@ -153,7 +146,7 @@ impl Notification<'_> {
 
 /// Lets the thread that made `call` continue. Returns the number of the descriptor that it got, if
 /// any.
-pub(super) fn reply(
+pub(crate) fn reply(
     listener: &OwnedFd,
     call: &seccomp_notif,
     answer: Result<&Answer, Errno>,
@@ -180,7 +173,7 @@ pub(super) fn reply(
 
 /// Waits until `listener` has a call. Returns `false` if its filter has no users left, or once
 /// `program`, a pidfd, has exited.
-pub(super) fn wait_for_call(listener: Option<&OwnedFd>, program: Option<&OwnedFd>) -> bool {
+pub(crate) fn wait_for_call(listener: Option<&OwnedFd>, program: Option<&OwnedFd>) -> bool {
     // `poll` ignores a negative descriptor.
     let mut events = [program, listener].map(|file| libc::pollfd {
         fd: file.map_or(-1, AsRawFd::as_raw_fd),
