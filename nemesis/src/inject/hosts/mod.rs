@@ -13,24 +13,13 @@
 //! unprivileged user can do inside a `sandbox`. Root needs no sandbox, and can call [`remove`] to
 //! clean up after a killed harness.
 
-mod bandwidth;
 mod command_host;
 mod confinement;
-mod delay;
-mod external_tool;
-mod fixed_addresses;
-mod half_open;
-mod host_names;
-mod kept_directories;
-mod link_end;
 mod loopback;
-mod mount_watch;
 mod network;
 mod nftables;
-mod packet_filter;
 mod sandbox;
 mod switch;
-mod tcp_reset;
 mod written_files;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -55,9 +44,9 @@ use crate::os::open_sockets;
 use crate::os::process::{Launch, NodeProcess};
 use crate::os::process_set::ProcessSet;
 use confinement::KeptOverlays;
-use external_tool::IP;
 use loopback::Loopback;
-use network::Network;
+use network::external_tool::IP;
+use network::{Network, fixed_addresses};
 use switch::Switch;
 
 pub use command_host::{CommandHost, DataCounters, PublishedPort};
@@ -68,12 +57,12 @@ pub use confinement::{
     process_namespace_error, resolve_in_root, resolve_links,
 };
 pub(crate) use confinement::{ConfinedHost, Watcher, container_files};
-pub use host_names::publish_names;
 pub(crate) use loopback::LoopbackHost;
 #[doc(hidden)]
 pub use loopback::{
     Protection, SandboxGuard, files_directory, has_namespaces, sandbox_without_namespaces,
 };
+pub use sandbox::host_names::publish_names;
 pub use sandbox::sandbox_with_user_ids;
 pub use sandbox::{privileged_sandbox, sandbox};
 pub use written_files::WrittenFiles;

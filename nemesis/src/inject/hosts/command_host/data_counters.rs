@@ -10,7 +10,7 @@ use std::sync::{Mutex, PoisonError};
 
 use crate::inject::hosts::network::Network;
 use crate::inject::hosts::nftables::{Field, Set, SetKind, Socket, Transaction};
-use crate::inject::hosts::packet_filter::{self, FORWARD, TABLE};
+use crate::inject::hosts::switch::packet_filter::{self, FORWARD, TABLE};
 use crate::inject::hosts::{CONTROL, HostsError};
 use crate::language::nodes::Node;
 

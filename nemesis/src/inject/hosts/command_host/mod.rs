@@ -12,7 +12,8 @@ use std::ffi::OsString;
 use std::sync::Arc;
 
 use super::network::Network;
-use super::{Hosts, HostsError, packet_filter};
+use super::switch::packet_filter;
+use super::{Hosts, HostsError};
 use crate::language::nodes::Node;
 use crate::os::tool::NSENTER;
 use published_ports::BoundPorts;

@@ -11,8 +11,8 @@ use std::os::fd::OwnedFd;
 use super::CommandHost;
 use super::ipv6_relay::Ipv6Relay;
 use crate::inject::hosts::HostsError;
-use crate::inject::hosts::external_tool::{IP, ToolCommand};
 use crate::inject::hosts::network::Network;
+use crate::inject::hosts::network::external_tool::{IP, ToolCommand};
 use crate::inject::hosts::nftables::Field::{self, Destination, DestinationPort, Protocol};
 use crate::inject::hosts::nftables::{
     Chain, Element, Rule, Set, SetKind, Table, Transaction, concatenate,

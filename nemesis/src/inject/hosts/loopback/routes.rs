@@ -12,7 +12,7 @@ use tokio::task::JoinSet;
 use super::addresses::Subnet;
 use super::socket_calls::Sockets;
 use super::{WeakRoutes, sandbox, udp_relay};
-use crate::inject::hosts::packet_filter::Link;
+use crate::inject::hosts::switch::packet_filter::Link;
 use crate::inject::link::{LinkError, LinkImpact, Links};
 use crate::language::fault::link_fault::LinkFault;
 use crate::language::fault::node_fault::Percent;

@@ -12,7 +12,7 @@ use tokio::net::UdpSocket;
 use tokio::task::JoinSet;
 
 use super::WeakRoutes;
-use crate::inject::hosts::packet_filter::Link;
+use crate::inject::hosts::switch::packet_filter::Link;
 
 const DATAGRAM_BYTES_MAX: usize = 65_536;
 /// The number of senders above which the one that has been silent longest loses its socket. A node may

@@ -14,7 +14,7 @@ use rustix::net::{AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType, 
 use super::{Field, REGISTER_BYTES, Set, Table, select_set};
 use crate::inject::hosts::HostsError;
 use crate::inject::hosts::network::Network;
-use crate::inject::hosts::packet_filter::Link;
+use crate::inject::hosts::switch::packet_filter::Link;
 
 /// The kernel's limit on one part of an answer, in bytes.
 const MAX_ANSWER_BYTES: usize = 32 << 10;

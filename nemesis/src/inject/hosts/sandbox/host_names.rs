@@ -1,4 +1,4 @@
-//! Host names that resolve inside a [sandbox](super::sandbox).
+//! Host names that resolve inside a [sandbox](super::sandbox()).
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
@@ -19,7 +19,7 @@ pub fn publish_names(names: impl IntoIterator<Item = (IpAddr, String)>) -> io::R
     let mut is_mounted = IS_MOUNTED.lock().unwrap_or_else(PoisonError::into_inner);
     if !*is_mounted {
         // Outside a sandbox, root would mount over the machine's real `/etc/hosts`.
-        if !super::sandbox::is_inside_sandbox() {
+        if !super::is_inside_sandbox() {
             return Err(io::Error::other(
                 "cannot add the nodes' host names to /etc/hosts outside a sandbox",
             ));

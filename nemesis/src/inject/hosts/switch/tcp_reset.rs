@@ -6,11 +6,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::HostsError;
 use super::link_end::LinkEnd;
-use super::network::Network;
-use super::nftables::{Field, Set, SetKind, Socket, Table, Transaction};
 use super::packet_filter::Link;
+use crate::inject::hosts::HostsError;
+use crate::inject::hosts::network::Network;
+use crate::inject::hosts::nftables::{Field, Set, SetKind, Socket, Table, Transaction};
 
 const TABLE: Table = Table { family: libc::NFPROTO_IPV4, name: "resets" };
 const REJECTED: Set =

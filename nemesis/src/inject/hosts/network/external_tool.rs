@@ -4,10 +4,10 @@ use std::ffi::OsStr;
 
 use tokio::process::Command;
 
-use super::HostsError;
+use crate::inject::hosts::HostsError;
 use crate::os::tool::{self, Tool, ToolError};
 
-pub(super) use crate::os::tool::{IP, SS, TC, UNSHARE};
+pub(in crate::inject::hosts) use crate::os::tool::{IP, SS, TC, UNSHARE};
 
 impl From<ToolError> for HostsError {
     fn from(error: ToolError) -> Self {
@@ -22,14 +22,14 @@ impl From<ToolError> for HostsError {
 
 /// A command that is ready to run, with its standard input.
 #[derive(Debug)]
-pub(super) struct ToolCommand {
+pub(in crate::inject::hosts) struct ToolCommand {
     command: Command,
     input: String,
 }
 
 impl ToolCommand {
     /// Creates a command that runs `tool`.
-    pub(super) fn new<S: AsRef<OsStr>>(
+    pub(in crate::inject::hosts) fn new<S: AsRef<OsStr>>(
         tool: Tool,
         args: impl IntoIterator<Item = S>,
     ) -> Result<Self, HostsError> {
@@ -39,7 +39,7 @@ impl ToolCommand {
     }
 
     /// Creates a command that runs `tool` inside a network namespace.
-    pub(super) fn in_namespace<S: AsRef<OsStr>>(
+    pub(in crate::inject::hosts) fn in_namespace<S: AsRef<OsStr>>(
         namespace: &str,
         tool: Tool,
         args: impl IntoIterator<Item = S>,
@@ -51,18 +51,18 @@ impl ToolCommand {
     }
 
     /// Sets the standard input.
-    pub(super) fn with_input(mut self, input: impl Into<String>) -> Self {
+    pub(in crate::inject::hosts) fn with_input(mut self, input: impl Into<String>) -> Self {
         self.input = input.into();
         self
     }
 
     /// Runs the command and returns its standard output.
-    pub(super) fn run(mut self) -> Result<String, HostsError> {
+    pub(in crate::inject::hosts) fn run(mut self) -> Result<String, HostsError> {
         Ok(tool::run(&mut self.command, &self.input)?)
     }
 
     /// Runs the command without blocking the runtime.
-    pub(super) async fn run_async(self) -> Result<String, HostsError> {
+    pub(in crate::inject::hosts) async fn run_async(self) -> Result<String, HostsError> {
         let program = self.command.as_std().get_program().to_string_lossy().into_owned();
         let result = tokio::task::spawn_blocking(|| self.run()).await;
         result.unwrap_or_else(|error| Err(HostsError::failed(&program, error.to_string())))

@@ -1,9 +1,9 @@
 //! The place for rules that delay or reject the packets of a link, which a bridge cannot do.
 
-use super::CONTROL;
-use super::network::Network;
-use super::nftables::{Chain, Element, Field, Rule, Set, SetKind, Transaction};
 use super::packet_filter::Link;
+use crate::inject::hosts::CONTROL;
+use crate::inject::hosts::network::Network;
+use crate::inject::hosts::nftables::{Chain, Element, Field, Rule, Set, SetKind, Transaction};
 use crate::language::nodes::Node;
 
 const INPUT: Chain =

@@ -15,10 +15,10 @@ use std::time::{Duration, Instant};
 use nfq::{Message, Queue, Verdict};
 
 use super::link_end::LinkEnd;
-use super::network::Network;
-use super::nftables::{Table, Transaction};
 use super::packet_filter::Link;
-use super::{CONTROL, HostsError};
+use crate::inject::hosts::network::Network;
+use crate::inject::hosts::nftables::{Table, Transaction};
+use crate::inject::hosts::{CONTROL, HostsError};
 
 const TABLE: Table = Table { family: libc::NFPROTO_IPV4, name: "delays" };
 /// Interval at which the queues are polled, which bounds the extra delay.

@@ -6,10 +6,10 @@
 
 use std::net::Ipv4Addr;
 
-use super::HostsError;
+use super::Network;
 use super::external_tool::{IP, ToolCommand};
-use super::network::Network;
-use super::nftables::{Chain, Field, Rule, Table, Transaction};
+use crate::inject::hosts::HostsError;
+use crate::inject::hosts::nftables::{Chain, Field, Rule, Table, Transaction};
 use crate::language::nodes::Node;
 
 const TABLE: Table = Table { family: libc::NFPROTO_IPV4, name: "fixed_address" };
@@ -17,7 +17,7 @@ const PREROUTING: Chain =
     Chain { name: "prerouting", kind: "nat", hook: libc::NF_INET_PRE_ROUTING, priority: -100 };
 
 /// Checks that each of `addresses` can belong to a host, and is given only once.
-pub(super) fn check(addresses: &[(Node, Ipv4Addr)]) -> Result<(), HostsError> {
+pub(in crate::inject::hosts) fn check(addresses: &[(Node, Ipv4Addr)]) -> Result<(), HostsError> {
     for (index, (node, address)) in addresses.iter().enumerate() {
         let problem = match address.octets() {
             [0 | 127 | 224.., ..] => "it is not the address of a host",
@@ -32,7 +32,10 @@ pub(super) fn check(addresses: &[(Node, Ipv4Addr)]) -> Result<(), HostsError> {
 }
 
 /// Gives the host of `node` its fixed addresses, and routes to those of the other hosts.
-pub(super) async fn configure(network: &Network, node: Node) -> Result<(), HostsError> {
+pub(in crate::inject::hosts) async fn configure(
+    network: &Network,
+    node: Node,
+) -> Result<(), HostsError> {
     if network.fixed_addresses.is_empty() {
         return Ok(());
     }

@@ -11,22 +11,25 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddrV4;
 
-use super::HostsError;
 use super::half_open::Connection;
-use super::network::Network;
-use super::nftables::Field::{Destination, DestinationPort, Mark, Source, SourcePort};
-use super::nftables::{
+use crate::inject::hosts::HostsError;
+use crate::inject::hosts::network::Network;
+use crate::inject::hosts::nftables::Field::{
+    Destination, DestinationPort, Mark, Source, SourcePort,
+};
+use crate::inject::hosts::nftables::{
     Element, PacketCounts, Rule, Set, SetKind, Socket, Table, Transaction, concatenate,
 };
 use crate::language::fault::node_fault::Percent;
 use crate::language::nodes::Node;
 
 /// A directed link.
-pub(super) type Link = (Node, Node);
+pub(in crate::inject::hosts) type Link = (Node, Node);
 
-pub(super) const TABLE: Table = Table { family: libc::NFPROTO_NETDEV, name: "rashomon" };
+pub(in crate::inject::hosts) const TABLE: Table =
+    Table { family: libc::NFPROTO_NETDEV, name: "rashomon" };
 /// The chain that every packet passes. A rule at its end sees those that are delivered.
-pub(super) const FORWARD: &str = "forward";
+pub(in crate::inject::hosts) const FORWARD: &str = "forward";
 /// The chain for packet loss, which is empty until that is first injected.
 const LOSS: &str = "loss";
 
@@ -38,13 +41,13 @@ const LOSSY: Set = Set { name: "lossy", key: &[Source, Destination, Mark], kind:
 const HALF_OPEN: Set =
     Set { name: "half_open", key: &[Source, SourcePort, Destination, DestinationPort], ..CUT };
 /// All links. The counters of this set record delivered packets.
-pub(super) const LINKS: Set = Set { name: "links", ..CUT };
+pub(in crate::inject::hosts) const LINKS: Set = Set { name: "links", ..CUT };
 /// The sets that drop packets.
-pub(super) const FAULTS: [Set; 3] = [CUT, LOSSY, HALF_OPEN];
+pub(in crate::inject::hosts) const FAULTS: [Set; 3] = [CUT, LOSSY, HALF_OPEN];
 
 /// Creates the nftables table that drops and counts packets. IPv6 is blocked so that all traffic is
 /// counted.
-pub(super) async fn create_table(network: &Network) -> Result<(), HostsError> {
+pub(in crate::inject::hosts) async fn create_table(network: &Network) -> Result<(), HostsError> {
     let mut changes = Transaction::new(TABLE);
     for set in [CUT, LOSSY, HALF_OPEN, LINKS] {
         changes.add_set(set);
@@ -63,7 +66,7 @@ pub(super) async fn create_table(network: &Network) -> Result<(), HostsError> {
 }
 
 /// Makes the packets that `senders` send pass the filter.
-pub(super) async fn filter_ports(
+pub(in crate::inject::hosts) async fn filter_ports(
     network: &Network,
     senders: impl IntoIterator<Item = Node>,
 ) -> Result<(), HostsError> {
@@ -77,7 +80,7 @@ pub(super) async fn filter_ports(
 
 /// Adds the rules for packet loss, which need a kernel option of their own. Each packet gets a random
 /// number from 0 to 99, and a lossy link drops it if the number is below the link's loss percentage.
-pub(super) async fn add_loss_rules(network: &Network) -> Result<(), HostsError> {
+pub(in crate::inject::hosts) async fn add_loss_rules(network: &Network) -> Result<(), HostsError> {
     let rules = [
         Rule::default().mark_randomly(100),
         ipv4().in_set(LOSSY).drop(),
@@ -88,18 +91,21 @@ pub(super) async fn add_loss_rules(network: &Network) -> Result<(), HostsError> 
     changes.commit(network.switch_namespace()).await
 }
 
-pub(super) fn ipv4() -> Rule {
+pub(in crate::inject::hosts) fn ipv4() -> Rule {
     Rule::default().ether_type(libc::ETH_P_IP)
 }
 
 /// Adds `links` to the set that counts delivered packets.
-pub(super) async fn add_link_counters(network: &Network, links: &[Link]) -> Result<(), HostsError> {
+pub(in crate::inject::hosts) async fn add_link_counters(
+    network: &Network,
+    links: &[Link],
+) -> Result<(), HostsError> {
     let keys = links.iter().flat_map(|link| address_pairs(network, *link));
     add_keys(network, LINKS, keys.collect()).await
 }
 
 /// Drops all packets on `links`.
-pub(super) async fn cut_links(
+pub(in crate::inject::hosts) async fn cut_links(
     network: &Network,
     links: impl Iterator<Item = Link>,
 ) -> Result<(), HostsError> {
@@ -108,7 +114,7 @@ pub(super) async fn cut_links(
 
 /// Makes links drop `share` of their packets. `links` pairs each link with its current loss rate,
 /// if any.
-pub(super) async fn set_packet_loss(
+pub(in crate::inject::hosts) async fn set_packet_loss(
     network: &Network,
     links: impl Iterator<Item = (Link, Option<Percent>)>,
     share: Percent,
@@ -132,7 +138,7 @@ pub(super) async fn set_packet_loss(
 }
 
 /// Drops all packets of `connections`, in both directions.
-pub(super) async fn drop_connections(
+pub(in crate::inject::hosts) async fn drop_connections(
     network: &Network,
     connections: &[Connection],
 ) -> Result<(), HostsError> {
@@ -142,7 +148,9 @@ pub(super) async fn drop_connections(
 }
 
 /// Stops dropping packets on all links.
-pub(super) async fn clear_drop_rules(network: &Network) -> Result<(), HostsError> {
+pub(in crate::inject::hosts) async fn clear_drop_rules(
+    network: &Network,
+) -> Result<(), HostsError> {
     let mut changes = Transaction::new(TABLE);
     for set in FAULTS {
         changes.flush_set(set);
@@ -151,7 +159,7 @@ pub(super) async fn clear_drop_rules(network: &Network) -> Result<(), HostsError
 }
 
 /// Returns the packets of each link that matched any of `sets`.
-pub(super) async fn read_counters(
+pub(in crate::inject::hosts) async fn read_counters(
     network: &Network,
     sets: &'static [Set<'_>],
 ) -> Result<BTreeMap<Link, PacketCounts>, HostsError> {

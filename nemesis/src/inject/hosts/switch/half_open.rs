@@ -6,10 +6,10 @@
 
 use std::net::{SocketAddr, SocketAddrV4};
 
-use super::external_tool::{SS, ToolCommand};
-use super::network::Network;
 use super::packet_filter::{self, Link};
-use super::{CONTROL, HostsError};
+use crate::inject::hosts::network::Network;
+use crate::inject::hosts::network::external_tool::{SS, ToolCommand};
+use crate::inject::hosts::{CONTROL, HostsError};
 
 /// A TCP connection, as the socket addresses of its two ends.
 pub(super) type Connection = (SocketAddrV4, SocketAddrV4);

@@ -5,6 +5,9 @@
 //! and its rules are in the switch's namespace, so the machine's firewall is never changed, even
 //! when running as root.
 
+pub(super) mod external_tool;
+pub(super) mod fixed_addresses;
+
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::ErrorKind;
@@ -16,10 +19,10 @@ use std::time::Duration;
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use tokio::net::TcpStream;
 
-use super::external_tool::{IP, ToolCommand};
 use super::{CONTROL, HostsError};
 use crate::language::nodes::Node;
 use crate::os::process_set::ProcessSet;
+use external_tool::{IP, ToolCommand};
 
 /// The directory in which `ip netns` keeps named namespaces.
 const NETNS_DIRECTORY: &str = "/run/netns";

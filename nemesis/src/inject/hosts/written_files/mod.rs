@@ -5,6 +5,8 @@
 //! Changes there are found by listing the directory. Writes elsewhere are reported by the
 //! supervisor if the power loss is simulated, and otherwise by a [`MountWatch`].
 
+mod mount_watch;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, Metadata};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -16,12 +18,12 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{Mode, OFlags};
 
 use super::container_files::{FileRole, open_unnoticed};
-use super::mount_watch::MountWatch;
 use super::{Confinement, ContainerFiles, Hosts};
 use crate::inject::disk::FILLER_FILE;
 use crate::language::nodes::Node;
 use crate::os::mappings::{SharedMapping, shared_mappings};
 use crate::os::process::Launch;
+use mount_watch::MountWatch;
 
 /// Maximum number of uncovered files that are remembered.
 const MAX_UNCOVERED_FILES: usize = 1_000;

@@ -1,19 +1,27 @@
 //! Hosts as network namespaces on a virtual switch, and the faults of the links between them.
 
+mod bandwidth;
+mod delay;
+mod half_open;
+mod link_end;
+pub(super) mod packet_filter;
+mod tcp_reset;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 
-use super::bandwidth::{self, BandwidthLimits};
-use super::delay::PacketDelays;
 use super::network::Network;
-use super::packet_filter::{self, FAULTS, LINKS, Link};
-use super::{CONTROL, HostsError, Traffic, fixed_addresses, half_open, tcp_reset};
+use super::network::fixed_addresses;
+use super::{CONTROL, HostsError, Traffic};
 use crate::inject::link::LinkImpact;
 use crate::language::fault::link_fault::LinkFault;
 use crate::language::fault::node_fault::Percent;
 use crate::language::grudge::Grudge;
 use crate::language::nodes::Node;
 use crate::os::journal::{CleanupJournal, JournalEntry, Resource};
+use bandwidth::BandwidthLimits;
+use delay::PacketDelays;
+use packet_filter::{FAULTS, LINKS, Link};
 
 /// The currently active link faults.
 #[derive(Debug, Default)]

@@ -5,10 +5,10 @@
 
 use std::collections::BTreeMap;
 
-use super::HostsError;
-use super::external_tool::{TC, ToolCommand};
-use super::network::Network;
 use super::packet_filter::Link;
+use crate::inject::hosts::HostsError;
+use crate::inject::hosts::network::Network;
+use crate::inject::hosts::network::external_tool::{TC, ToolCommand};
 use crate::language::fault::link_fault::Rate;
 use crate::language::nodes::Node;
 

@@ -5,14 +5,17 @@
 //! and rules disappear, so no clean-up is needed and parallel runs are isolated. Rootless
 //! containers work the same way (`user_namespaces(7)`).
 
+pub(super) mod host_names;
+mod kept_directories;
+
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use super::HostsError;
-use super::external_tool::{IP, UNSHARE};
-use super::kept_directories::kept_directories;
+use super::network::external_tool::{IP, UNSHARE};
+use kept_directories::kept_directories;
 
 /// The script that runs as PID 1 in the sandbox.
 ///

@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 
 use libc::fanotify_event_metadata as Event;
 
-use super::confinement::mounts::parse_mounts;
+use crate::inject::hosts::confinement::mounts::parse_mounts;
 
 /// Maximum number of events that are read in one call. The kernel queues at most 16,384.
 const MAX_EVENTS: usize = 4_096;
