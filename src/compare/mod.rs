@@ -82,14 +82,15 @@ pub(crate) fn simulate_all(
                     .comparison_waiver(plan)
                     .into_iter()
                     .for_each(|kind| run.judged.results.waive(kind));
-                unsaved.extend(directory(suffix).and_then(|it| save_run(&mut run, &it).err()));
+                unsaved.extend(directory(suffix).and_then(|dir| save_run(&mut run, &dir).err()));
                 Ok::<_, Failure>(run.judged)
             };
             let plan = &shared.plan_of(candidate, seed);
             let measured = MeasuredRun::new(simulate(plan, "")?);
             let contention =
                 further.contention.then(|| shared.contention_plan_of(candidate, &store, seed));
-            let contention = contention.map(|it| simulate(&it, CONTENTION_SUFFIX)).transpose()?;
+            let contention =
+                contention.map(|plan| simulate(&plan, CONTENTION_SUFFIX)).transpose()?;
             let probe = if further.probe { probe_plan(plan, tuning)? } else { None };
             if let Some((log, directory)) = probe.as_ref().zip(directory("")) {
                 unsaved.extend(log.write(&RunDir::open(directory)).err().map(Failure::from));

@@ -43,9 +43,10 @@ impl PlanOptions {
     pub fn campaign_workloads(&self, store: &dyn System) -> Vec<String> {
         let own = store.own_workloads();
         if self.has_all_workloads() {
-            let built_in = workload::ALL.iter().map(|it| it.name);
-            let built_in = built_in.filter(|name| own.iter().all(|it| it.name != *name));
-            own.iter().map(|it| it.name).chain(built_in).map(str::to_owned).collect()
+            let built_in = workload::ALL.iter().map(|workload| workload.name);
+            let built_in =
+                built_in.filter(|name| own.iter().all(|workload| workload.name != *name));
+            own.iter().map(|workload| workload.name).chain(built_in).map(str::to_owned).collect()
         } else if self.workload.is_empty() {
             let supported = || plan::profile(store, self.nodes).ok()?.1.workload(None).ok();
             vec![own.first().copied().or_else(supported).unwrap_or_default().name.to_owned()]

@@ -49,7 +49,7 @@ pub fn save_entries(
     directory: &Path,
     known: Option<&Path>,
 ) -> Result<(), String> {
-    let entries = Vec::from_iter(view.kinds.iter().map(|kind| &*kind.known_issue));
+    let entries: Vec<&str> = view.kinds.iter().map(|kind| &*kind.known_issue).collect();
     let path = directory.join(ENTRIES_FILE);
     let has_entries = update_entries_file(&path, &entries, known)
         .map_err(|error| format!("cannot update {}: {error}", path.display()))?;

@@ -52,7 +52,8 @@ pub(super) fn write_violation_reports(
     for kind in &summary.kinds {
         let place = directory.join(page_of(kind));
         let matches = |job: &&Job| {
-            let (cell, first) = (&job.part.cell, &kind.first);
+            let cell = &job.part.cell;
+            let first = &kind.first;
             let key = (&cell.system(), &cell.workload, &cell.faults);
             key == (&kind.system, &first.workload, &first.faults)
         };

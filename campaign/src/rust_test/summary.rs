@@ -57,7 +57,8 @@ pub(super) fn summarise(
     let mut ending = String::new();
     if let Some((entry, kind)) = view.kinds.first_mut().zip(triaged.summary.kinds.first()) {
         let is_once = arguments.once;
-        let is_minimised = triaged.findings.first().is_some_and(|it| it.minimised_run.is_some());
+        let is_minimised =
+            triaged.findings.first().is_some_and(|finding| finding.minimised_run.is_some());
         let is_virtual = settings.jobs.iter().any(Job::has_virtual_time);
         // With `--once`, every line has been printed.
         if let Some(run) = entry.run.as_ref().filter(|_| !is_once) {

@@ -52,7 +52,8 @@ pub(super) fn violation(
     let mut writes = object.writers(value).iter().map(|place| &object.writes[*place]);
     let later = writes.find(|write| write.span.id != observer.id);
     let failed: Option<&Write> = object.failed.iter().find(|write| write.value == value);
-    let (reader, value) = (objects.describe(observer.id), objects.format_value(value));
+    let reader = objects.describe(observer.id);
+    let value = objects.format_value(value);
     let prefix = objects.key_prefix(object);
     let mut proof = vec![observer.id];
     let why = match (later, failed) {

@@ -165,7 +165,9 @@ impl<E: Embedded> System for TestedStore<E> {
         if self.has_virtual_time() {
             judged.results.figures.push("all times are virtual".into());
         }
-        if let Some(warning) = self.simulation.as_ref().and_then(|it| it.spinning.get()) {
+        if let Some(warning) =
+            self.simulation.as_ref().and_then(|simulation| simulation.spinning.get())
+        {
             judged.results.add_warning(warning);
         }
     }

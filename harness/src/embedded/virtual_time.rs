@@ -110,7 +110,8 @@ impl Simulation {
             current.iter().for_each(|(_, turns)| turns.nudge(interval * idle_checks));
             if idle_checks == BLOCKED_SECONDS * CHECKS_PER_SECOND {
                 lock(&simulation.logs).iter().filter_map(Weak::upgrade).for_each(|log| log.save());
-                let node = current.map_or("`leads` or a destructor".into(), |it| it.0.to_string());
+                let node =
+                    current.map_or("`leads` or a destructor".into(), |(node, _)| node.to_string());
                 return Err(Obstacle::Blocked(node, simulation.describe_moment()));
             }
         }

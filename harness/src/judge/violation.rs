@@ -463,8 +463,9 @@ pub(crate) fn without_consequences(mut all: Vec<Violation>) -> Vec<Violation> {
     });
     let line = |it: &Violation| it.fatal.first().map(|line| templates::template(line));
     // A loss that needs stated clocks is sorted after its consequences.
-    let has_undecided_loss =
-        all.iter().any(|it| it.needs_stated_clocks && it.symptom() == symptoms::LOST_WRITE);
+    let has_undecided_loss = all.iter().any(|violation| {
+        violation.needs_stated_clocks && violation.symptom() == symptoms::LOST_WRITE
+    });
     let mut kept: Vec<Violation> = Vec::new();
     for mut violation in all {
         let explains = |cause: &Violation| match (cause.key(), violation.key()) {

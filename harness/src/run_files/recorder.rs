@@ -256,7 +256,8 @@ fn rewrite(path: &Path, produce: impl FnOnce(EventWriter<'_>) -> io::Result<()>)
     let staged = staging.join(path.file_name().unwrap_or_default());
     let stage = || {
         fs::create_dir(&staging)?;
-        let (mut file, mut line) = (HistoryFile::create(&staged, BUFFER_BYTES)?, Vec::new());
+        let mut file = HistoryFile::create(&staged, BUFFER_BYTES)?;
+        let mut line = Vec::new();
         produce(&mut |event| {
             line.clear();
             jsonl::write_event(&mut line, event).and_then(|()| file.write(&line))

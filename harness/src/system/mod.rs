@@ -50,6 +50,10 @@ pub(crate) const DEFAULT_ELECTION_TIME: Duration = Duration::from_secs(3);
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// A system under test.
+///
+/// Only four methods are required: [`name`](Self::name), [`nodes`](Self::nodes),
+/// [`profile`](Self::profile) and [`start`](Self::start). The defaults of the others suit a store
+/// that needs no special setup. `examples/system.rs` has a whole implementation.
 pub trait System: Send + Sync {
     /// Returns the system's name with its settings, as in `eventual:r=2,w=2`.
     fn name(&self) -> String;

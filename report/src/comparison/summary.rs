@@ -77,8 +77,10 @@ fn table_parts(comparison: &Comparison) -> Vec<Vec<Group>> {
 
 /// Returns whether partitions are the only faults, so that each request during a fault has a side.
 fn has_only_partitions(plan: &SharedPlan) -> bool {
-    let kinds =
-        plan.schedule.clone().map_or(plan.nemesis.clone(), |it| FaultPlan::Given(it).kinds());
+    let kinds = plan
+        .schedule
+        .clone()
+        .map_or(plan.nemesis.clone(), |schedule| FaultPlan::Given(schedule).kinds());
     kinds.0.iter().all(|kind| *kind == FaultKind::Partition)
 }
 

@@ -85,7 +85,11 @@ pub(super) fn render_statistics(page: &Page<'_>) -> String {
 
 fn recovery_statistic(results: &Results) -> (String, String) {
     match (results.recovery.took_ms, &results.recovery.missing) {
-        _ if results.findings().iter().any(|it| it.name.as_deref() == Some(MAJORITY_STALLED)) => {
+        _ if results
+            .findings()
+            .iter()
+            .any(|problem| problem.name.as_deref() == Some(MAJORITY_STALLED)) =>
+        {
             ("not recovered".to_owned(), "a healthy majority accepted no write".to_owned())
         }
         (Some(ms), _) => ("recovered".to_owned(), format!("in {:.1} s", ms as f64 / 1e3)),

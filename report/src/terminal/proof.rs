@@ -48,16 +48,18 @@ pub fn short_counterexample(finding: &Finding) -> String {
 #[doc(hidden)]
 pub fn short_counterexample_within(finding: &Finding, width: Option<usize>) -> String {
     const OPERATIONS_MAX: usize = 20;
-    let (mut short, total) = (finding.clone(), finding.shown().len());
+    let mut short = finding.clone();
+    let total = finding.shown().len();
     let is_proof = |line: &OperationLine| {
-        finding.is_stuck(line) || finding.explanation.proof.iter().any(|it| it.operation == line.id)
+        finding.is_stuck(line)
+            || finding.explanation.proof.iter().any(|step| step.operation == line.id)
     };
     short.minimal.append(&mut short.beside);
     rashomon_checker::sort::by(&mut short.minimal, |operation| {
         Reverse((finding.is_stuck(operation), is_proof(operation), operation.call))
     });
     short.minimal.truncate(OPERATIONS_MAX);
-    for line in short.minimal.iter_mut().filter(|it| it.label.len() > MAX_DIAGRAM_WIDTH) {
+    for line in short.minimal.iter_mut().filter(|line| line.label.len() > MAX_DIAGRAM_WIDTH) {
         line.label = super::counterexample_diagram::elide_middle(&line.label);
     }
     let mut text = linearizability_counterexample_within(&short, width);

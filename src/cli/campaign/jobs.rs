@@ -137,7 +137,8 @@ fn build_job(
         (Some(_), Some(kinds)) if kinds != NO_FAULTS => format!("{SCHEDULE},{kinds}"),
         (Some(_), _) => SCHEDULE.to_owned(),
     };
-    let (bug, workload) = (options.bug.first().cloned(), options.plan.workload.concat());
+    let bug = options.bug.first().cloned();
+    let workload = options.plan.workload.concat();
     let cell = Cell { store: store.to_string(), bug, workload, faults };
     // Plans must be equal to be resumed or merged, and stored ones may have numbers for named nodes.
     // A shard cannot see the other shards' plans, so it always has numbers.

@@ -257,7 +257,8 @@ impl<'a> Constraints<'a> {
 
     /// Orders each write after the writes and reads that, by the store's clocks, preceded it.
     fn add_clocks(&mut self) {
-        let (object, history) = (self.register.object, self.register.objects.history);
+        let object = self.register.object;
+        let history = self.register.objects.history;
         let clocks = self.claim.assumption.clocks;
         let writes = (0..object.writes.len()).map(Access::Write);
         let accesses = writes.chain((0..object.reads.len()).map(Access::Observation));

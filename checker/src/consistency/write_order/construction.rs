@@ -111,7 +111,8 @@ impl Construction<'_> {
     fn enqueue(&mut self, component: usize) -> Result<(), usize> {
         let register = self.constraints.register;
         let Some(access) = self.main_access(component) else { return self.place(component) };
-        let (due, value) = (self.due(component), register.value(access));
+        let due = self.due(component);
+        let value = register.value(access);
         match (access, self.by_value.get_mut(&value)) {
             (Access::Write(_), None) => self.unused_writes.push(component),
             (Access::Write(_), Some(queues)) => {

@@ -158,7 +158,8 @@ fn describe_step(register: &Register<'_, '_>, step: &Step) -> String {
             format!("{client} had itself overwritten {older} with {newer}")
         }
         (Reason::Clock, Access::Observation(_), _) => {
-            let (place, newer) = (place(register, step.older), write_of(step.newer, newer));
+            let place = place(register, step.older);
+            let newer = write_of(step.newer, newer);
             format!("{older} was read ({place}) before {newer} was invoked")
         }
         (Reason::Clock, ..) => {

@@ -195,7 +195,8 @@ impl<'a, 'h> Register<'a, 'h> {
                 return (tested, self.final_reads.iter().copied().find_map(unexplained));
             }
         };
-        let (mut tested, mut first_unexplained) = (0, None);
+        let mut tested = 0;
+        let mut first_unexplained = None;
         for session in &self.sessions {
             let mut has_predecessor = false;
             for &access in session {

@@ -74,7 +74,8 @@ pub(super) fn decide(register: &Register<'_, '_>, claim: Claim<'_>, budget: &Bud
         let explained = register.final_reads.iter().filter(|read| register.is_explained(**read));
         final_reads = explained.map(|read| Some(*read)).collect();
     }
-    let (mut refutation, mut undecided) = (Refutation::default(), None);
+    let mut refutation = Refutation::default();
+    let mut undecided = None;
     for final_read in final_reads {
         let effort_left = EFFORT.0 + EFFORT.1 * (writes.len() + register.observations.len());
         let sources = vec![None; register.observations.len()];

@@ -311,11 +311,9 @@ impl Spec {
                 if !self.has_requested_levels() {
                     let check = |clocks| {
                         let required = Guarantees { clocks, ..self.required() };
-                        Vec::from_iter(durability::check_no_lost_writes(
-                            history,
-                            transactions,
-                            &required,
-                        ))
+                        let row =
+                            durability::check_no_lost_writes(history, transactions, &required);
+                        row.into_iter().collect::<Vec<_>>()
                     };
                     let mut rows = check(self.required().clocks);
                     name_assumptions(&mut rows, self.stated_clocks(history), &|weaker| {

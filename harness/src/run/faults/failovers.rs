@@ -95,7 +95,9 @@ impl Failovers {
     }
 
     pub(super) fn on_election(&mut self, leader: Node, now: u64) {
-        if let Some(failover) = self.current.as_mut().filter(|it| !it.lost.contains(&leader)) {
+        if let Some(failover) =
+            self.current.as_mut().filter(|current| !current.lost.contains(&leader))
+        {
             failover.elected.get_or_insert(now);
         }
     }
@@ -201,7 +203,8 @@ impl FaultScheduler {
     fn was_loss_abrupt(&self, failover: &Failover) -> bool {
         let is_link = |fault: &OpenFault| matches!(fault.action, Action::Link(..));
         // The final step's cuts are too short for a poll, but their kind has taken effect before.
-        let is_cut = self.is_over || self.open.iter().any(|it| is_link(it) && it.took_effect);
+        let is_cut =
+            self.is_over || self.open.iter().any(|fault| is_link(fault) && fault.took_effect);
         self.failovers.stopped.is_disjoint(&failover.lost)
             && self.open.iter().all(|fault| is_link(fault) || fault.took_effect)
             && (is_cut || !failover.is_partition)

@@ -88,7 +88,8 @@ impl Demand {
 impl Run {
     /// Sends the writes of the current demand that are due.
     pub(super) fn send_demanded_writes(&mut self) {
-        let (now, may_reuse) = (self.out.now, !self.is_working());
+        let now = self.out.now;
+        let may_reuse = !self.is_working();
         let Some(liveness) = &mut self.liveness else { return };
         let Some(demand) = &mut liveness.demand else { return };
         if now >= demand.next_restart {

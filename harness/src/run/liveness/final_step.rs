@@ -177,8 +177,10 @@ impl Run {
             return Some(Stage::Healing);
         }
         let Some(minority) = self.next_minority(rounds) else { return Some(Stage::Over) };
-        let (now, nodes) = (self.out.now, &self.living_members() - &self.internal);
-        let (liveness, failovers) = (self.liveness.as_mut()?, &self.faults.failovers);
+        let now = self.out.now;
+        let nodes = &self.living_members() - &self.internal;
+        let liveness = self.liveness.as_mut()?;
+        let failovers = &self.faults.failovers;
         match rounds.stage {
             Stage::NotBegun => {
                 liveness.begin_demand(nodes, now, liveness.election_time);
@@ -228,8 +230,10 @@ impl Run {
     /// Returns a largest minority without which the others must serve, and some node is needed for the
     /// first time. It has the leader only if there is no other.
     fn next_minority(&self, rounds: &Rounds) -> Option<BTreeSet<Node>> {
-        let liveness =
-            self.liveness.as_ref().filter(|it| !it.is_stopped && it.updates.has_template())?;
+        let liveness = self
+            .liveness
+            .as_ref()
+            .filter(|state| !state.is_stopped && state.updates.has_template())?;
         let members = self.faults.counted_members();
         let size = members.len().saturating_sub(1) / 2;
         let untested = never_needed(&members, &rounds.tried);
@@ -247,7 +251,7 @@ impl Run {
         };
         let candidates = std::iter::once(&ideal).chain(self.faults.failovers.survived_losses());
         let has_leader =
-            |minority: &&BTreeSet<Node>| leader.is_some_and(|it| minority.contains(&it));
+            |minority: &&BTreeSet<Node>| leader.is_some_and(|node| minority.contains(&node));
         candidates.filter(is_useful).min_by_key(has_leader).cloned()
     }
 

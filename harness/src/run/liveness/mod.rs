@@ -78,7 +78,7 @@ pub(super) struct Liveness {
     outcome: LivenessOutcome,
 }
 
-/// What a run says about its final step, unless it has a violation.
+/// The outcome of the final step, which a run reports unless it has a violation.
 #[derive(Debug, Default)]
 pub(crate) struct LivenessOutcome {
     /// The warning about the keys that accepted no final write.
@@ -91,20 +91,21 @@ pub(crate) struct LivenessOutcome {
 
 impl Run {
     /// Makes the run end with the final step, which has only the final writes unless the rule
-    /// [is enforced](Self::require_healthy_majority). `patience` is the default recovery timeout.
+    /// [is enforced](Self::require_healthy_majority). `default_timeout` is the time for recovery
+    /// if the user gave no `recovery_timeout`.
     pub(crate) fn enable_final_step(
         &mut self,
         plan: &Plan,
         system: &dyn System,
         recovery_timeout: Option<Duration>,
-        patience: Duration,
+        default_timeout: Duration,
     ) {
         let elections =
             if system.declares_election_time() { DECLARED_ELECTIONS } else { DEFAULT_ELECTIONS };
         // A process may also have to start, reconnect and catch up.
         let least = match system.has_virtual_time() {
             true => VIRTUAL_DEADLINE_MIN,
-            false => patience.max(longest_failover(system)),
+            false => default_timeout.max(longest_failover(system)),
         };
         let allowed = recovery_timeout.unwrap_or(least);
         self.liveness = Some(Box::new(Liveness {
@@ -134,7 +135,7 @@ impl Run {
         self.faults.failovers.claims_any_minority = claims_any_minority;
     }
 
-    /// Notes the `home` of the next client. If it has none, nobody can say whether it tries a majority.
+    /// Notes the `home` of the next client. If it has none, it may never try a majority.
     pub(crate) fn on_client_created(&mut self, home: Option<Node>) {
         self.faults.failovers.has_unknown_routes |= home.is_none();
         self.liveness.iter_mut().for_each(|liveness| liveness.homes.extend(home));
@@ -204,7 +205,8 @@ impl Run {
     /// Sends the writes that are due to a majority that must serve, or reports its missed deadline.
     fn advance_demand(&mut self) {
         let is_working = self.is_working();
-        let Some(liveness) = self.liveness.as_mut().filter(|it| !it.final_step.awaits_nodes())
+        let Some(liveness) =
+            self.liveness.as_mut().filter(|state| !state.final_step.awaits_nodes())
         else {
             return;
         };
@@ -309,7 +311,7 @@ impl Run {
     /// Records a finding if the workload, which ends now, has got nothing done since its first random
     /// fault. A missed deadline would need an obligation, so this only prevents a VALID verdict.
     pub(super) fn check_for_freeze(&mut self) {
-        let Some(liveness) = self.liveness.as_ref().filter(|it| it.has_random_faults) else {
+        let Some(liveness) = self.liveness.as_ref().filter(|state| state.has_random_faults) else {
             return;
         };
         let Some(first_fault) = self.faults.first_injected else { return };

@@ -349,7 +349,8 @@ impl Run {
                 let index = self.clients.add_final_read_client(node, &mut self.out);
                 ProbeClient { index, request: None }
             };
-            let (writer, readers) = (client(), [client(), client()]);
+            let writer = client();
+            let readers = [client(), client()];
             probe.nodes.push(ProbedNode { node, writer, readers, backlog: Vec::new() });
         }
         probe.clients = first..self.clients.len() as usize;

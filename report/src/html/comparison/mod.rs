@@ -61,7 +61,7 @@ pub fn render(comparison: &Comparison, place: &Path) -> String {
         VerdictKind::Violation => "A store violated a guarantee that it claims",
         VerdictKind::Unknown => "Some stores could not be checked conclusively",
     };
-    let names = Vec::from_iter(stores.iter().map(|store| store.label.as_str())).join(" · ");
+    let names = stores.iter().map(|store| store.label.as_str()).collect::<Vec<_>>().join(" · ");
     let heading = headline(stores);
     let frame = Frame { title: &names, verdict, heading: &heading, about: about.into(), class: "" };
     frame.around(&blocks)

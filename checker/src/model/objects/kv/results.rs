@@ -255,7 +255,8 @@ impl<'a> Written<'a> {
     /// Returns whether the result of `update` is, or starts like, a content that its key can have had.
     fn could_hold_result(&self, update: Operation<'_>) -> bool {
         let Some(key) = self.keys.get(&update.key_id()) else { return false };
-        let (values, result) = (self.history.values(), update.output_id());
+        let values = self.history.values();
+        let result = update.output_id();
         key.values.contains(&result)
             || values.items(result).is_some_and(|items| {
                 !key.texts.is_empty() && items.iter().all(|item| key.values.contains(item))

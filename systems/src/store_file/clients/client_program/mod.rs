@@ -254,12 +254,12 @@ impl ClientProcesses {
             let request = (operation, self.request_id);
             protocol::parse_response(self.workload, request, line, |it| self.resolve_node(it))
         };
-        let request = (self.request_id, exact_json::to_string(&self.request(operation)));
-        transcript::note(format_args!("to the client program: {}", request.1));
+        let request = exact_json::to_string(&self.request(operation));
+        transcript::note(format_args!("to the client program: {request}"));
         // A start can be slower after faults, which must not keep the store from recovering.
         let is_final = self.client_number >= FINAL_READERS;
         let allowance = if is_final { process::LONGEST_START } else { self.start_time.allowance() };
-        let response = process.exchange(request, (timeout, allowance), parse).await;
+        let response = process.exchange(self.request_id, request, timeout, allowance, parse).await;
         if !response.as_ref().is_err_and(|it| it.effect == ProblemEffect::Harmless) {
             self.unverified_ends -= unverified;
         }

@@ -176,8 +176,10 @@ impl ClientProcess {
     /// failure, the process must not be used again.
     pub(super) async fn exchange<T>(
         &mut self,
-        (id, request): (u64, String),
-        (timeout, start_allowance): (Duration, Duration),
+        id: u64,
+        request: String,
+        timeout: Duration,
+        start_allowance: Duration,
         parse: impl FnOnce(&str) -> Result<T, String>,
     ) -> Result<T, Failure> {
         if let Some(line) = self.unsolicited_line() {
