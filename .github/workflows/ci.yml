@@ -18,7 +18,18 @@ jobs:
           fetch-depth: 0
       # Ubuntu restricts the user namespaces in which databases are tested.
       - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
-      - run: .ci/run
+      # The recorded histories of checker/tests/support/recorded.tsv.
+      - uses: actions/checkout@v6
+        with:
+          repository: anishathalye/porcupine
+          ref: 55508eb201b314c218d7e8412c3ea4b9499a5f53
+          path: target/histories/porcupine
+      - uses: actions/checkout@v6
+        with:
+          repository: jepsen-io/knossos
+          ref: 9b2c79e93c601fff49d7886963cc4fd7b61b728d
+          path: target/histories/knossos
+      - run: RASHOMON_HISTORIES=$PWD/target/histories .ci/run
 
   # No crate's public API may break programs written for an earlier release.
   api:
@@ -51,7 +62,7 @@ jobs:
         run: |
           ulimit -Sn 256
           cargo run --no-default-features -- test
-          cargo test
+          cargo test --no-default-features
       - run: .ci/tests -p rashomon-checker -p rashomon-stores -p rashomon-simulator --locked --all-features
       - run: cargo install --locked --path .
       - run: rashomon doctor

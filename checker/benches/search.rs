@@ -2,7 +2,7 @@
 //!
 //! `cargo bench -p rashomon-checker --bench search`. The time covers decoding, checking and
 //! building the witness, but not loading or explaining a violation. If `RASHOMON_HISTORIES` names a
-//! directory of recorded histories, as for the tests, Porcupine's logs are measured too.
+//! directory with a checkout of Porcupine, as for the tests, its logs are measured too.
 
 #[path = "workload/registers.rs"]
 mod registers;
@@ -209,7 +209,7 @@ fn porcupine_logs() -> Vec<PorcupineLog> {
     let directory = std::env::var_os("RASHOMON_HISTORIES").map(PathBuf::from);
     let log = |directory: &PathBuf| {
         ["c10-ok.txt", "c10-bad.txt"]
-            .map(|name| PorcupineLog(directory.join("porcupine").join(name)))
+            .map(|name| PorcupineLog(directory.join("porcupine/test_data/kv").join(name)))
     };
     directory.iter().flat_map(log).collect()
 }

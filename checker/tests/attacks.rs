@@ -67,7 +67,7 @@ fn readers_handle_mutated_recorded_histories() {
     let Some(directory) = rashomon_prerequisite::recorded_data("RASHOMON_HISTORIES") else {
         return;
     };
-    let index = std::fs::read_to_string(directory.join("index.tsv")).expect("index.tsv");
+    let index = crate::recorded::index(&directory);
     let mut rng = ChaCha8Rng::seed_from_u64(2);
     for line in index.lines().skip(1) {
         let file = line.split('\t').next().expect("a file");

@@ -21,6 +21,8 @@ mod verification;
 mod attack;
 #[path = "support/judge.rs"]
 mod judge;
+#[path = "support/recorded.rs"]
+mod recorded;
 #[path = "support/structures.rs"]
 mod structures;
 mod support;

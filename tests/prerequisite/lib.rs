@@ -133,8 +133,7 @@ pub fn missing(reason: impl Display) {
 
 /// Returns the directory of other projects' recorded histories that `variable` names.
 ///
-/// These files cannot be installed or redistributed, so their absence is reported and never fails a
-/// test.
+/// No package has these files, so their absence is reported and never fails a test.
 pub fn recorded_data(variable: &str) -> Option<PathBuf> {
     let directory = env::var_os(variable).map(PathBuf::from);
     if directory.is_none() {

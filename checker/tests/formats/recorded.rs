@@ -2,7 +2,7 @@
 
 use rashomon_checker::history::{EventType, Process, read_file};
 
-/// A row of `index.tsv`: the file, its format, and the number of client operations.
+/// A row of the index: the file, its format, and the number of client operations.
 struct IndexRow {
     file: String,
     format: String,
@@ -26,9 +26,9 @@ fn recorded_histories_match_their_index() {
     let Some(directory) = rashomon_prerequisite::recorded_data("RASHOMON_HISTORIES") else {
         return;
     };
-    let index = std::fs::read_to_string(directory.join("index.tsv")).expect("index.tsv");
+    let index = crate::recorded::index(&directory);
     let rows = rows(&index);
-    assert!(!rows.is_empty(), "index.tsv lists no history");
+    assert!(!rows.is_empty(), "the index lists no history");
     for IndexRow { file, format, operations } in rows {
         let recording = read_file(&directory.join(&file)).unwrap_or_else(|error| panic!("{error}"));
         assert_eq!(recording.format.as_str(), format, "{file}");

@@ -1,10 +1,7 @@
 //! Checks histories recorded by other projects, and compares the verdicts with those of their own
 //! tools.
 //!
-//! The histories are not part of this repository. `RASHOMON_HISTORIES` names their directory, whose
-//! `index.tsv` has a row for each file: path, format, model, expected verdict, number of operations
-//! and, if known, the 0-based index of the first event that cannot be linearized. A small corpus in
-//! the same formats is always checked.
+//! `support/recorded.rs` says where to get them. A small corpus in the same formats is always checked.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -24,7 +21,7 @@ struct IndexRow {
 }
 
 fn rows(directory: &Path) -> Vec<IndexRow> {
-    let index = fs::read_to_string(directory.join("index.tsv")).expect("index.tsv");
+    let index = crate::recorded::index(directory);
     let row = |line: &str| {
         let column: Vec<&str> = line.split('\t').collect();
         IndexRow {

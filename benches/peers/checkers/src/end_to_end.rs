@@ -62,15 +62,14 @@ pub(crate) struct Recorded {
     pub(crate) explained: f64,
 }
 
-/// Checks the etcd histories listed in the directory's `index.tsv`, whose first three columns are
-/// file, format and model.
+/// Checks the etcd histories of the checkout `porcupine` in `directory`.
 pub(crate) fn recorded(directory: &Path) -> Result<Recorded, Box<dyn Error>> {
-    let index = fs::read_to_string(directory.join("index.tsv"))?;
+    let index = include_str!("../../../../checker/tests/support/recorded.tsv");
     let mut histories: Vec<(History, Model)> = Vec::new();
     for line in index.lines() {
         let columns: Vec<&str> = line.split('\t').collect();
         if let [file, "porcupine-etcd", model, ..] = columns[..] {
-            let model = model.split(" (").next().unwrap_or(model).parse()?;
+            let model = model.parse()?;
             histories
                 .push((load_file(&directory.join(file), ReadOptions::default())?.history, model));
         }

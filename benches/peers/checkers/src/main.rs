@@ -40,7 +40,7 @@ struct Arguments {
     /// Path to the `rashomon` binary, to measure `rashomon check` end to end
     #[arg(long, value_name = "FILE")]
     cli: Option<PathBuf>,
-    /// Directory of recorded histories with an index.tsv; its etcd histories are measured
+    /// Directory with a checkout named `porcupine`, whose etcd histories are measured
     #[arg(long, value_name = "DIR")]
     histories: Option<PathBuf>,
     /// SVG file for a plot of the times by history size (docs/growth.svg)
@@ -65,7 +65,7 @@ enum Measurement {
     },
     /// Check a directory of recorded histories
     Recorded {
-        /// Directory that contains index.tsv
+        /// Directory with a checkout named `porcupine`
         directory: PathBuf,
     },
 }
