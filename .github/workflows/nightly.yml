@@ -29,6 +29,15 @@ jobs:
           name: campaign
           path: campaign
 
+  # No dependency of the product may have a security advisory.
+  advisories:
+    runs-on: ubuntu-latest
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v6
+      - run: cargo install --locked cargo-audit
+      - run: cargo audit
+
   # The slow tests; see CONTRIBUTING.md.
   slow:
     strategy:
