@@ -132,7 +132,7 @@ fn needs_feature(what: &str, feature: &str) -> String {
 pub struct UnknownSystem(String);
 
 /// Returns the system that `text` specifies: a name with settings, as in `raft:reads=lease`, a
-/// store file, as in `store.toml`, a Compose file, or `none` for an embedded database.
+/// store file, as in `store.toml`, a Compose file, or `none` for a database inside the commands.
 ///
 /// # Errors
 /// When the name, a setting or the file is invalid. There is no fallback to another system.

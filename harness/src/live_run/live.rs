@@ -140,7 +140,7 @@ pub(crate) struct RunControl {
     pub(crate) late_write_limit: Option<Duration>,
     /// Whether the run measures how long writes take to appear at every node.
     pub(crate) has_probe: bool,
-    /// Kinds of finding, such as "no fault took effect", that must not affect the verdict.
+    /// Kinds of problem, such as "no fault took effect", that must not affect the verdict.
     pub(crate) waived: Vec<FindingKind>,
     pub(crate) recorder: SharedRecorder,
 }

@@ -193,7 +193,7 @@ impl<'a> Runner<'a> {
         self
     }
 
-    /// Keeps findings of these `kinds`, such as "no fault took effect", from making the verdict
+    /// Keeps problems of these `kinds`, such as "no fault took effect", from making the verdict
     /// UNKNOWN. The history records that they were waived.
     #[must_use]
     pub fn waive(mut self, kinds: impl IntoIterator<Item = FindingKind>) -> Self {

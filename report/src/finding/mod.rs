@@ -150,7 +150,7 @@ fn write_reproduction(page: &mut Page, finding: &SuspectedBug, example: Option<&
             );
         }
         page.paragraph(
-            "The following command runs the simplest known schedule from the original files. Any \
+            "The following command runs the simplest schedule found from the original files. Any \
              rate above is that of this command.",
         );
     }

@@ -57,7 +57,7 @@ pub(super) fn write(
     let is_anomaly = cause != guarantee && !is_kind_of_finding(guarantee);
     if let Some(topic) = topics::find(cause).filter(|_| is_anomaly) {
         let (name, text) = (page.escape(&cause.replace('-', " ")), page.escape(topic.text));
-        page.paragraph(format!("This anomaly is known as *{name}*. {text}"));
+        page.paragraph(format!("This anomaly is called *{name}*. {text}"));
     }
     let details = main.map_or(&[][..], |it| &it.details);
     let is_in_details = |line: &String| details.iter().any(|it| it.contains(line.trim()));

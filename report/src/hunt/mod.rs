@@ -27,7 +27,7 @@ fn headline(summary: &Summary) -> String {
     if waived > 0 {
         let verb = if waived == 1 { "was" } else { "were" };
         let violations = many(waived, "violation");
-        sentence += &format!("; {violations} {verb} waived as known or excused by a fault");
+        sentence += &format!("; {violations} {verb} waived by a known issue or excused by a fault");
     }
     sentence
 }

@@ -238,9 +238,12 @@ fn the_headline_counts_findings_and_waived_violations() {
         (json!({"verdict": "unknown", "unknown": 1}), "no finding in 9 runs"),
         (
             json!({"waived": waived(1)}),
-            "no finding in 9 runs; 1 violation was waived as known or excused by a fault",
+            "no finding in 9 runs; 1 violation was waived by a known issue or excused by a fault",
         ),
-        (full(), "2 findings in 15 runs; 2 violations were waived as known or excused by a fault"),
+        (
+            full(),
+            "2 findings in 15 runs; 2 violations were waived by a known issue or excused by a fault",
+        ),
     ] {
         assert_eq!(headline(&parse(with(quiet(), changes))), expected);
     }

@@ -6,7 +6,7 @@ pub(super) const TOPICS: &[Topic] = topics! {
     "data loss, lost data":
         "The most severe kind of violation: acknowledged data is gone."
     "wrong result":
-        "A kind of violation: a client got a wrong result, or replicas differ, but no data is known \
+        "A kind of violation: a client got a wrong result, or replicas differ, but no data is shown \
          to be lost."
     "outage, no recovery":
         "The least severe kind of violation: the store did not recover after all faults were healed, \
@@ -14,7 +14,7 @@ pub(super) const TOPICS: &[Topic] = topics! {
          In a warning, an outage is a time without a successful operation."
     "data-missing":
         "A violation: after all faults were healed, a node responds but no longer has the test's \
-         table, queue or stream, and no other node is known to have it."
+         table, queue or stream, and no other node is seen to have it."
     "replicas-differ":
         "A violation: replicas hold different data although they have applied the same log."
     "damaged-value":

@@ -4,8 +4,9 @@ use super::{Topic, topics};
 
 pub(super) const TOPICS: &[Topic] = topics! {
     "valid":
-        "The verdict when every guarantee that the store claims was tested and held. It covers \
-         only the recorded history, and is not a proof that the store is correct. Exit code 0."
+        "The verdict when the guarantees that were tested held. It names any claim that was not \
+         tested. It covers only the recorded history, and is not a proof that the store is \
+         correct. Exit code 0."
     "violation":
         "The verdict that the store is provably incorrect: the history violates a guarantee that \
          the store claims, or there is another conclusive problem, such as a crashed node or a \
@@ -19,6 +20,10 @@ pub(super) const TOPICS: &[Topic] = topics! {
          The verdict is computed from the problems."
     "finding, findings":
         "A group of violations that a hunt attributes to one bug."
+    "known issue, known":
+        "An entry in the file that --known names. A violation that matches it does not affect the \
+         exit code."
+    "embedded": "A store that is a Rust library, and runs inside the test's process."
     "waived":
         "A waived problem is reported but does not affect the verdict. For example, a comparison \
          waives no-effective-fault for a store that supports none of the requested faults."
@@ -45,7 +50,7 @@ pub(super) const TOPICS: &[Topic] = topics! {
          because the search reached its time or memory limit, or because the history lacks final \
          reads. If the guarantee is claimed, the verdict is UNKNOWN unless there is a violation."
     "documented":
-        "Marks behaviour that the store's own documentation warns about, so it may be a known \
+        "Marks behaviour that the store's own documentation warns about, so it may be a \
          limitation and not a new bug."
     "protocol":
         "A problem: a node did not follow the protocol that it must implement, such as \
@@ -140,7 +145,7 @@ pub(super) const TOPICS: &[Topic] = topics! {
          have been healed. They reveal lost writes and replicas that have not converged."
     "final writes": "Updates after the final reads, which test that the keys accept writes again."
     "recovery":
-        "The last phase of a run: after all faults are healed, every node must serve requests \
+        "The phase after the workload: once all faults are healed, every node must serve requests \
          again and all nodes must agree. As an invariant of simulated runs: a node must be able to \
          restart from the contents of its disk."
     "checker":
@@ -178,7 +183,7 @@ pub(super) const TOPICS: &[Topic] = topics! {
          faults, perform the final reads, and check the history."
     "seed":
         "The number that initialises the random choice of operations and faults. A simulated run \
-         is reproduced exactly by its seed. In a run on real processes, timing still varies."
+         of a built-in store is reproduced exactly by its seed. On real processes, timing varies."
     "simulation, simulator, sim, virtual time":
         "Deterministic simulation testing: the store's protocol code runs in one process against a \
          simulated network, disks and clocks, in virtual time. The same seed always produces the \
@@ -201,7 +206,7 @@ pub(super) const TOPICS: &[Topic] = topics! {
          results."
     "planted bug, bug, mutant":
         "A defect that is deliberately added to a built-in store and enabled with --bug. Planted \
-         bugs measure whether, and how quickly, the tests detect known kinds of mistake."
+         bugs measure whether, and how quickly, the tests detect typical kinds of mistake."
     "control":
         "A harmless change to a built-in store, enabled with --bug like a planted bug. It tests \
          for false alarms: a run with such a change must not report a violation."

@@ -20,7 +20,7 @@ pub(crate) fn why_needed(file: &File, path: &Path) -> Option<String> {
         ("mounts", "`mounts`", any_node(|node| !node.mounts.is_empty())),
         ("private_directories", "`private_directories`", !file.private_directories.is_empty()),
         ("host_names", "a host name", file.host_names || !file.topology.host_names().is_empty()),
-        ("commands", "an embedded database", file.command_setup.is_embedded),
+        ("commands", "a database inside the commands", file.command_setup.is_embedded),
     ];
     if let Some((key, what, _)) = mounting.into_iter().find(|(.., is_used)| *is_used) {
         return Some(format!("{}: {what} needs namespaces", place(key)));
