@@ -2,6 +2,7 @@
 //! leftover processes.
 
 pub(crate) mod browser;
+#[cfg(feature = "tls")]
 pub(crate) mod certificates;
 mod prerequisites;
 mod printed_paths;

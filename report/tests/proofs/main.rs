@@ -154,7 +154,6 @@ fn check_linearizability(history: &History, model: &str, case: &str) -> Option<E
 }
 
 #[test]
-#[ignore = "gate"]
 fn the_terminal_proves_a_violation_of_each_model() {
     for workload in support::WORKLOADS {
         for_violations(&format!("{workload:?}"), |seed, case| {
@@ -198,7 +197,6 @@ fn stale_register(seed: u64, values: i64, timeouts: u32) -> History {
 }
 
 #[test]
-#[ignore = "gate"]
 fn the_sentence_and_the_steps_of_a_stale_read_have_the_same_operations() {
     for values in [4, 1_000_000] {
         for_violations(&format!("{values} values"), |seed, case| {
@@ -254,7 +252,6 @@ fn recount(sentence: &str, history: &History) {
 }
 
 #[test]
-#[ignore = "gate"]
 fn a_reader_can_repeat_a_count() {
     for_violations("count", |seed, case| {
         let history = stale_register(seed, 3, 4);
@@ -267,7 +264,6 @@ fn a_reader_can_repeat_a_count() {
 }
 
 #[test]
-#[ignore = "gate"]
 fn the_terminal_proves_a_violation_of_each_consistency_model() {
     for guarantee in Guarantee::hierarchy() {
         let spec = Spec::new().guarantees(Some(guarantee.as_str().parse().unwrap()));
@@ -285,7 +281,6 @@ fn the_terminal_proves_a_violation_of_each_consistency_model() {
 }
 
 #[test]
-#[ignore = "gate"]
 fn the_terminal_proves_a_violation_of_each_eventual_and_session_guarantee() {
     let stores: Vec<_> =
         models::Model::ALL.into_iter().filter(|store| store.is_register()).collect();

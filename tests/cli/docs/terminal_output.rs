@@ -187,7 +187,7 @@ fn the_quick_commands_of_the_readme_work() {
     let transcript = run_tested_commands(&TestDir::new(), "README.md", 3);
     assert_snapshot("readme", &transcript);
     let readme = fs::read_to_string(page("README.md")).expect("the page exists");
-    let (_, rest) = readme.split_once("```text\n").expect("the comparison's table");
+    let (_, rest) = readme.rsplit_once("```text\n").expect("the comparison's table");
     let (table, _) = rest.split_once("```").expect("the table ends");
     assert!(transcript.contains(table), "copy the README's table from:\n{transcript}");
 }
@@ -212,6 +212,13 @@ fn the_slow_tier_has_a_snapshot_of_every_other_command() {
     let stored = Vec::from_iter(snapshot.lines().filter_map(|line| line.strip_prefix("$ ")));
     // During an update, the slow test may not have written its snapshot yet.
     assert!(is_updating() || stored == commands, "expected {commands:#?}; run: {REMEDY}");
+    let readme = fs::read_to_string(page("README.md")).expect("the page exists");
+    let (_, rest) = readme.split_once("```text\n").expect("the campaign's summary");
+    let (summary, _) = rest.split_once("```").expect("the summary ends");
+    for line in summary.lines() {
+        let is_real = snapshot.lines().any(|real| real.starts_with(line.trim_end_matches(" …")));
+        assert!(is_updating() || is_real, "the README's campaign does not print: {line}");
+    }
 }
 
 #[test]

@@ -12,7 +12,7 @@ use rashomon_harness::workload::{self, WorkloadName};
 
 use super::array::Cell;
 use super::secrets;
-use crate::support::{Need, TestDir, certificates};
+use crate::support::{Need, TestDir};
 
 pub(super) const SOURCES: [(&str, &str); 7] = [
     ("client.py", include_str!("store/client.py")),
@@ -163,8 +163,14 @@ impl<'a> Store<'a> {
         let mut command = self.command(python);
         command.args(["-BES", "external.py", "serve", "3"]).arg(data.path());
         command.args(self.cell.settings(|it| it.is_switch));
+        #[cfg(feature = "tls")]
         if self.cell.get("tls") == "yes" {
-            certificates::write(&self.dir, "db", &["127.0.0.1", "127.0.0.2", "127.0.0.3"], 4000);
+            crate::support::certificates::write(
+                &self.dir,
+                "db",
+                &["127.0.0.1", "127.0.0.2", "127.0.0.3"],
+                4000,
+            );
             command.env("CERTIFICATES", "db-ca.pem,db.pem,db.key");
         }
         let parent = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();

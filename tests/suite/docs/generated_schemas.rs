@@ -90,7 +90,7 @@ fn assert_valid_output(directory: &Path) {
 #[test]
 #[cfg(not(feature = "schema"))]
 fn are_current() {
-    rashomon_prerequisite::missing("generating the schemas needs `cargo test --features schema`");
+    rashomon_prerequisite::missing("generating the schemas needs the feature `schema`");
 }
 
 #[test]
@@ -103,8 +103,7 @@ fn are_current() {
         if std::env::var_os("RASHOMON_UPDATE_DOCS").is_some() {
             fs::write(path, expected).expect("the file is writable");
         } else {
-            let remedy =
-                "RASHOMON_UPDATE_DOCS=1 cargo test --features schema --test suite docs::generated";
+            let remedy = "RASHOMON_UPDATE_DOCS=1 cargo test --test suite docs::generated";
             let is_current = fs::read_to_string(path).is_ok_and(|actual| actual == expected);
             assert!(is_current, "docs/schemas/{name}.json is out of date; run: {remedy}");
         }
