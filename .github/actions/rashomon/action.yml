@@ -5,7 +5,7 @@ inputs:
     description: Arguments for `rashomon`, such as `campaign rashomon.toml --out campaign`. Multiple lines are allowed, also inside quotes. Globs and variables are not expanded
     required: true
   release:
-    description: Release tag to download, such as v0.6.0. By default, rashomon is built from source
+    description: Release tag to download, such as v0.7.0. By default, rashomon is built from source
     default: ""
 runs:
   using: composite
