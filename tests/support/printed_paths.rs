@@ -48,18 +48,11 @@ fn assert_links_resolve(page: &Path) {
             _ if link.starts_with("data:") || link.contains("://") => true,
             // A fragment with a value is an input of the page's script.
             "" => fragment.contains('=') || markup.contains(&format!("id=\"{fragment}\"")),
-            _ => page.with_file_name("").join(percent_decoded(file)).exists(),
+            _ => page
+                .with_file_name("")
+                .join(&*percent_encoding::percent_decode_str(file).decode_utf8_lossy())
+                .exists(),
         };
         assert!(resolves, "{} has the dead link {link}", page.display());
     }
-}
-
-fn percent_decoded(url: &str) -> String {
-    let mut parts = url.split('%');
-    let mut bytes = parts.next().unwrap().as_bytes().to_vec();
-    for part in parts {
-        bytes.push(u8::from_str_radix(&part[..2], 16).unwrap());
-        bytes.extend(part[2..].bytes());
-    }
-    String::from_utf8_lossy(&bytes).into_owned()
 }

@@ -78,8 +78,8 @@ fn text_cannot_become_markup_or_a_control_sequence() {
     let link = Text::link_to_file("a#b/\"c", Text::strong("<*\u{1b}"));
     let blocks = [Block::paragraph(link + Text::name("\n"))];
     assert_eq!(to_plain_text(&blocks), "<*\\u{1b}\\n\n");
-    assert_eq!(to_markdown(&blocks), "[**&lt;\\* **](<./a%23b/\"c>) \n");
-    assert_eq!(to_html(&blocks), "<p><a href=\"./a%23b/&quot;c\"><b>&lt;*\u{fffd}</b></a>\n</p>");
+    assert_eq!(to_markdown(&blocks), "[**&lt;\\* **](<./a%23b/%22c>) \n");
+    assert_eq!(to_html(&blocks), "<p><a href=\"./a%23b/%22c\"><b>&lt;*\u{fffd}</b></a>\n</p>");
 }
 
 #[test]

@@ -83,7 +83,7 @@ mod tests {
         assert!(render(&home, true).contains("connect-src 'self'"));
         let files = [("a\">?.txt".to_owned(), Some(1_000)), ("nodes".to_owned(), None)];
         let page = render_files("<run>", &files);
-        assert!(page.contains("href=\"./a&quot;&gt;%3f.txt\"") && page.contains("1,000"), "{page}");
+        assert!(page.contains("href=\"./a%22%3E%3F.txt\"") && page.contains("1,000"), "{page}");
         assert!(page.contains("href=\"./nodes/\"") && !page.contains("<run>"), "{page}");
     }
 }
