@@ -81,3 +81,36 @@ fn combinations(functions: &[Candidates]) -> Vec<Vec<Option<Meaning>>> {
     }
     combinations
 }
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use super::*;
+    use crate::history::read_bytes;
+    use crate::linearizability::{Options, check};
+
+    #[test]
+    fn one_undecided_meaning_prevents_a_violation() {
+        // The first result is no old value, and the third is no new one.
+        let text = r#"{"process":1,"f":"append","key":"k","value":"a","output":"a","call":1,"return":2}
+                      {"process":1,"f":"append","key":"k","value":"b","output":"ab","call":3,"return":4}
+                      {"process":1,"f":"append","key":"k","value":"c","output":"ab","call":5,"return":6}"#;
+        let recording = read_bytes(text.as_bytes(), "h.jsonl", None).unwrap();
+        let history = History::from_events(&recording.events).unwrap();
+        let is_violation_unless = |undecided: usize| {
+            let calls = Cell::new(0);
+            let check_unless_undecided = |history: &History| {
+                let verdict = check(history, &Model::Kv, &Options::default());
+                verdict.map(|verdict| {
+                    Some(verdict).filter(|_| calls.replace(calls.get() + 1) != undecided)
+                })
+            };
+            let result =
+                with_each_meaning(&history, &Model::Kv, check_unless_undecided, Option::as_ref);
+            matches!(result.unwrap().checked, Some(Verdict::Invalid(_)))
+        };
+        // The first check ignores the results, and the others read them as new and as old values.
+        assert_eq!([0, 1, 2, 3].map(is_violation_unless), [true, false, false, true]);
+    }
+}

@@ -2,7 +2,7 @@
 //! guarantees show together.
 
 use rashomon_checker::consistency::Clocks;
-use rashomon_checker::verdict::guarantees::Guarantees;
+use rashomon_checker::verdict::guarantees::{Guarantees, has_provisional_violation};
 use rashomon_checker::{Report, Spec, VerdictKind};
 
 use super::figures::parse;
@@ -164,5 +164,65 @@ fn clocks_round_trip_through_text() {
     }
     for text in ["", "-1s", "vector", "5 weeks", "1e30", "nan"] {
         assert!(text.parse::<Clocks>().is_err(), "{text}");
+    }
+}
+
+#[test]
+fn two_guarantees_are_enough_to_need_one_order() {
+    let text = "1 n1 write 1; 2 n2 write 2; 1 n1 read 2; 3 n3 read 2; 3 n3 read 1";
+    for (guarantees, verdict) in [
+        ("read-your-writes", VerdictKind::Valid),
+        ("monotonic-reads", VerdictKind::Valid),
+        ("read-your-writes,monotonic-reads", VerdictKind::Violation),
+    ] {
+        assert_eq!(check(text, guarantees, Some("unknown")).verdict(), verdict, "{guarantees}");
+    }
+}
+
+#[test]
+fn an_indeterminate_write_belongs_to_a_node_only_if_it_stayed_there() {
+    for (invoked_at, verdict) in [("n2", VerdictKind::Violation), ("n1", VerdictKind::Valid)] {
+        let table = format!(
+            "process,type,node,f,key,value
+             1,invoke,n2,write,x,1
+             1,ok,n2,write,x,1
+             2,invoke,{invoked_at},write,x,2
+             2,info,n2,write,x,2
+             3,invoke,n3,read,x,
+             3,ok,n3,read,x,2
+             3,invoke,n3,read,x,
+             3,ok,n3,read,x,1"
+        );
+        let spec = Spec::new().guarantees("monotonic-reads".parse::<Guarantees>().unwrap());
+        let spec = spec.clocks(Some("hybrid".parse().unwrap()));
+        let report = spec.check_reader(table.replace(' ', "").as_bytes(), "moved.csv").unwrap();
+        assert_eq!(report.verdict(), verdict, "{invoked_at}: {}", report.why());
+    }
+}
+
+#[test]
+fn a_value_needs_updates_that_produce_it() {
+    for (updates, possible, impossible) in [
+        ("1 n1 increment 5; 1 n1 increment 10", "10", "7"),
+        ("1 n1 add 1; 1 n1 remove 7", "[1]", "[1,7]"),
+    ] {
+        for (read, verdict) in
+            [(possible, VerdictKind::Valid), (impossible, VerdictKind::Violation)]
+        {
+            let report =
+                check(&format!("{updates}; 2 n2 read {read}"), "no-values-from-nowhere", None);
+            assert_eq!(report.verdict(), verdict, "{updates}: {}", report.why());
+        }
+    }
+}
+
+#[test]
+fn later_reads_may_undo_a_loss_whether_or_not_the_clocks_are_stated() {
+    for clocks in [None, Some("perfect")] {
+        for (read, is_lost) in [(1, true), (2, false)] {
+            let text = format!("1 n1 write 1; 2 n2 write 2; end; 8 n1 read {read}");
+            let report = check(&text, "no-lost-writes", clocks);
+            assert_eq!(has_provisional_violation(&report.guarantees), is_lost, "{clocks:?}");
+        }
     }
 }

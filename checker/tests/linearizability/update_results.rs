@@ -332,6 +332,11 @@ fn short_histories_get_their_verdicts() {
         (r#"[["put",7,null],["delete",null,7],["delete",null,7]]"#, Violation),
         (r#"[["put",10,null],["put",20,10],["put",30,10]]"#, Violation),
         (r#"[["put",1,null],["put",2,1],["put",3,1]]"#, Unknown),
+        (r#"[["put","a",null],["put","b","a"],["put","c","a"],["put","d","a"]]"#, Violation),
+        (
+            r#"[["put","a",null],["put","b","a"],["put","c","a"],["put","d","a"],["put","e","a"]]"#,
+            Unknown,
+        ),
         (r#"[["put","a",-1],["put","b","a"],["get",null,"b"],["put","c","b"]]"#, Unknown),
         (r#"[["put","a",null],["put","b","a"],["put","c","b"],["put","d","x1"]]"#, Violation),
         (

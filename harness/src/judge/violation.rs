@@ -499,3 +499,40 @@ pub(crate) fn without_consequences(mut all: Vec<Violation>) -> Vec<Violation> {
     }
     kept
 }
+
+#[cfg(test)]
+mod tests {
+    use rashomon_checker::history::read_bytes;
+
+    use super::*;
+    use crate::judge::{Scope, judge_events};
+    use crate::plan::Plan;
+    use crate::run::{Recovery, fault_log};
+
+    #[test]
+    fn a_loss_explains_a_stale_read_whether_or_not_the_clocks_are_stated() {
+        let table = "process,type,node,f,key,value,time
+                     1,invoke,n1,write,x,1,1
+                     1,ok,n1,write,x,1,2
+                     2,invoke,n2,write,x,2,3
+                     2,ok,n2,write,x,2,4
+                     2,invoke,n2,read,x,,5
+                     2,ok,n2,read,x,,6
+                     monitor,info,,final-reads,,,7
+                     8,invoke,n1,read,x,,8
+                     8,ok,n1,read,x,1,9";
+        let recording = read_bytes(table.replace(' ', "").as_bytes(), "h.csv", None).unwrap();
+        let guarantees = "no-lost-writes,read-your-writes".parse().unwrap();
+        let plan = Plan { guarantees, ..crate::run::tests::plan("at 0s heal") };
+        for is_stated in [true, false] {
+            let mut events = recording.events.clone();
+            events.extend((!is_stated).then(|| fault_log::unstated_clocks().event(9, 10)));
+            let recovery = Recovery { took_ms: Some(1), missing: None };
+            let judged = judge_events(&plan, &events, recovery, &Scope::simulated(false)).unwrap();
+            let all = Violation::all(&judged.results, None);
+            let of = |name| all.iter().find(|found| found.signature.guarantee == name).unwrap();
+            assert_eq!(of("no-lost-writes").needs_stated_clocks, !is_stated);
+            assert!(of("read-your-writes").follows_loss && !of("no-lost-writes").follows_loss);
+        }
+    }
+}

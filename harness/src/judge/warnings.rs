@@ -163,7 +163,12 @@ pub(super) fn unfinished_sequence(results: &Results) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use rashomon_checker::history::read_bytes;
+    use rashomon_nemesis::FaultPlan;
+
     use super::*;
+    use crate::judge::{Scope, judge_events};
+    use crate::run::Recovery;
 
     #[test]
     fn only_long_periods_without_a_success_are_outages() {
@@ -174,6 +179,28 @@ mod tests {
             ((0..100).step_by(9).collect(), 0),
         ] {
             assert_eq!(outage_time(successes.clone(), 100, 10), expected, "{successes:?}");
+        }
+    }
+
+    #[test]
+    fn only_an_outage_that_ends_with_a_failover_is_expected() {
+        let time = std::time::Duration::from_secs(30);
+        let kinds = "kill".parse().unwrap();
+        let faults = FaultPlan::Drawn { kinds, swarm: false, seed: 1, time, nodes: 3 };
+        let plan = Plan { faults, ..crate::run::tests::plan("") };
+        for (served, expected) in [("3000000000", 2_000_000_000), ("null", 0)] {
+            let value = format!(
+                r#"{{"lost":[1],"partition":false,"from":1000000000,"to":9000000000,"served":{served}}}"#
+            );
+            let text = format!(
+                r#"{{"process":0,"type":"invoke","f":"write","key":"x","value":1,"time":1}}
+                   {{"process":0,"type":"ok","f":"write","key":"x","value":1,"time":2}}
+                   {{"process":"monitor","type":"info","f":"failover","value":{value},"time":9000000000}}"#
+            );
+            let events = read_bytes(text.as_bytes(), "h.jsonl", None).unwrap().events;
+            let recovery = Recovery { took_ms: Some(1), missing: None };
+            let judged = judge_events(&plan, &events, recovery, &Scope::simulated(false)).unwrap();
+            assert_eq!(failover_time(&judged.results, &judged.history), expected);
         }
     }
 }

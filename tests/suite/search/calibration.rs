@@ -560,3 +560,39 @@ fn every_other_figure_is_marked_as_depending_on_the_workload() {
         assert!(is_calibrated != row.contains('†'), "{row}");
     }
 }
+
+#[test]
+fn the_summary_states_the_coarsest_resolution_of_its_stores() {
+    let with_latency = |latency| Setup { store: Properties { latency, ..SETUP.store }, ..SETUP };
+    let mut comparison = with_latency(0.199).execute(true, false).comparison;
+    comparison.standings.extend(with_latency(0.0).execute(true, false).comparison.standings);
+    let text = print(&comparison);
+    assert!(text.contains("to a resolution of 400 ms"), "{text}");
+}
+
+#[test]
+fn the_summary_splits_availability_by_side_only_if_all_faults_are_partitions() {
+    let setup = Setup { partitions: &[(1.0, 2.0)], time_limit: 4.0, ..SETUP };
+    let mut comparison = setup.execute(true, true).comparison;
+    for (schedule, has_sides) in
+        [("at 1s cut n1 | rest", true), ("at 1s cut n1 | rest; at 2s kill n2", false)]
+    {
+        comparison.plan.schedule = Some(schedule.parse().unwrap());
+        let text = print(&comparison);
+        assert_eq!(text.contains("requests served on the majority and minority side"), has_sides);
+    }
+}
+
+#[test]
+fn an_unclaimed_guarantee_is_observed_once_it_has_held_under_contention() {
+    let store = Properties { is_linearizable: true, ..SETUP.store };
+    // The reference store has no compare-and-set.
+    let setup = Setup { store, workload: "set", time_limit: 2.0, ..SETUP };
+    let mut comparison = setup.execute(true, true).comparison;
+    for was_contended in [false, true] {
+        comparison.standings[0].was_contended = was_contended;
+        let text = print(&comparison);
+        let row = text.lines().find(|line| line.starts_with("reference ")).unwrap();
+        assert_eq!(row.contains("linearizable"), was_contended, "{text}");
+    }
+}

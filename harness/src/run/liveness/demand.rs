@@ -114,3 +114,24 @@ impl Run {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_gets_both_its_time_and_its_attempts() {
+        for (failed_at, is_over) in [
+            (&[10, 20, 30, 99][..], false),
+            (&[200, 300], false),
+            (&[10, 20, 100], true),
+            (&[200, 300, 400], true),
+        ] {
+            let mut demand = Demand::new([Node(1)].into(), 0, 100, 0);
+            for now in failed_at {
+                demand.on_answer(Node(1), Some("timeout".into()), *now);
+            }
+            assert_eq!(demand.is_over(), is_over, "{failed_at:?}");
+        }
+    }
+}

@@ -211,3 +211,38 @@ impl ProbeLog {
         delays
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns a write that one node missed until `last_missed`.
+    fn write(invoked_ns: u64, last_missed: u64, has_appeared: bool) -> ProbedWrite {
+        let missed = Some(last_missed);
+        let nodes = vec![Sighting { last_missed_ns: missed, last_hidden_ns: missed, has_appeared }];
+        ProbedWrite { invoked_ns, acknowledged_ns: invoked_ns + 1, nodes }
+    }
+
+    fn lengths(lags: &[Vec<Sample>]) -> Vec<u64> {
+        lags.iter().flatten().map(|lag| lag.ns).collect()
+    }
+
+    #[test]
+    fn a_fault_disturbs_writes_until_the_nodes_agree() {
+        let faults = vec![FaultPeriod { injected_ns: 20, healed_ns: Some(50) }];
+        let writes = vec![write(30, 80, true), write(60, 81, true), write(90, 93, true)];
+        let delays = ProbeLog { writes, faults, ..ProbeLog::default() }.delays();
+        assert_eq!(lengths(&delays.disturbed), [49, 20]);
+        assert_eq!(lengths(&delays.calm), [2]);
+        assert_eq!(lengths(&[delays.agreements]), [30]);
+    }
+
+    #[test]
+    fn a_write_is_unseen_only_if_the_probe_has_waited_for_it() {
+        let writes = vec![write(10, 99, false), write(20, 30, true), write(60, 99, false)];
+        for (extended_ns, unseen) in [(None, 2), (Some(50), 1)] {
+            let log = ProbeLog { writes: writes.clone(), extended_ns, ..ProbeLog::default() };
+            assert_eq!(log.delays().unseen_writes, unseen);
+        }
+    }
+}

@@ -109,6 +109,11 @@ pub(super) trait ClusterBehaviour {
         home
     }
 
+    /// Returns the result of a read, if it is not the value that was written last.
+    fn stale_result(&self, _now: u64) -> Option<Value> {
+        None
+    }
+
     /// Configures the run before it begins.
     fn prepare(&self, _run: &mut Run, _plan: &Plan) {}
 
@@ -281,6 +286,10 @@ impl TestDriver<'_> {
         if self.run.take_history_query() {
             self.run.on_history_checked(self.now, false);
         }
+        if self.run.take_late_write_query() {
+            let is_missing = self.behaviour.stale_result(self.now).is_some();
+            self.run.on_late_writes_checked(self.now, is_missing);
+        }
         if let Some(finding) = self.run.take_missed_deadline() {
             self.recorded.missed_deadline = Some(finding.message);
         }
@@ -416,7 +425,8 @@ impl TestDriver<'_> {
         let client = &mut self.clients[number];
         let operation = client.operation.take().expect("the client has a pending operation");
         if let Outcome::Ok(value) = &mut outcome {
-            *value = self.nodes.perform(&operation);
+            let stale = self.behaviour.stale_result(self.now).filter(|_| operation.is_read());
+            *value = stale.unwrap_or_else(|| self.nodes.perform(&operation));
         }
         let (mut answer, name) =
             (Answer { outcome, node: self.behaviour.responder(client.node) }, client.name());

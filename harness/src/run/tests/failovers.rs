@@ -3,6 +3,7 @@
 
 use std::ops::RangeInclusive;
 
+use rashomon_checker::verdict::Finding;
 use rashomon_nemesis::{FaultKind, NodeFault};
 
 use super::*;
@@ -284,5 +285,46 @@ fn a_run_is_minimised_from_the_times_and_nodes_that_its_faults_had() {
             assert_eq!(first.done, second.done);
             assert!((seconds_of(first) - seconds_of(second)).abs() < 0.1, "{first:?} {second:?}");
         }
+    }
+}
+
+/// A cluster that serves nothing after its first fault.
+struct Fragile {
+    store: Store,
+    is_down: bool,
+}
+
+impl ClusterBehaviour for Fragile {
+    fn perform(&mut self, _: u64, _: usize, _: &Operation) -> Completion {
+        if self.is_down { Completion::Failed(MS) } else { Completion::Done(MS) }
+    }
+
+    fn on_action(&mut self, _: u64, action: &Action) {
+        self.is_down |= action.fault().is_injection();
+    }
+
+    fn is_live(&mut self) -> bool {
+        true
+    }
+
+    fn prepare(&self, run: &mut Run, plan: &Plan) {
+        let second = Duration::from_secs(1);
+        run.enable_final_step(plan, &self.store, Some(second), second);
+        run.require_healthy_majority(false);
+    }
+}
+
+#[test]
+fn a_cluster_is_frozen_after_two_election_times_without_a_success() {
+    let plan = random_plan("kill", 1, 10);
+    let run_with = |election_time: u64| {
+        let store = Store(Some(Duration::from_nanos(election_time)));
+        drive(&plan, &profile(), &mut Fragile { store, is_down: false })
+    };
+    let length = 10_000 * MS - run_with(MS).faults()[0].from_ns;
+    for (election_time, is_frozen) in [(length * 45 / 100, true), (length * 55 / 100, false)] {
+        let events = run_with(election_time).events;
+        let mut findings = events.iter().filter_map(Finding::of_event);
+        assert_eq!(findings.any(|finding| finding.name.as_deref() == Some("frozen")), is_frozen);
     }
 }

@@ -135,3 +135,95 @@ fn a_follower_that_redirects_or_forwards_gets_time_to_rejoin() {
         assert_eq!(run.messages.iter().filter(|it| it.contains("succeeds without")).count(), 2);
     }
 }
+
+/// A cluster that serves nothing for the next of `outages_ms` after each fault, and then recovers.
+#[derive(Default)]
+struct Stalling {
+    outages_ms: Vec<u64>,
+    serves_from: u64,
+    /// Whether the writes that are invoked just before 4 s succeed only after it.
+    has_slow_writes: bool,
+    /// Whether all clients connect to n3, and so try no other node while it is lost.
+    has_clients_at_n3: bool,
+}
+
+impl Stalling {
+    fn new(outages_ms: &[u64]) -> Self {
+        Stalling { outages_ms: outages_ms.iter().rev().copied().collect(), ..Stalling::default() }
+    }
+
+    fn misses_deadline(mut self, first: &str) -> bool {
+        drive(&losing_n3_after(first), &profile(), &mut self).missed_deadline.is_some()
+    }
+}
+
+impl ClusterBehaviour for Stalling {
+    fn perform(&mut self, now: u64, _: usize, operation: &Operation) -> Completion {
+        let is_slow = self.has_slow_writes && (3_800 * MS..4_000 * MS).contains(&now);
+        match now < self.serves_from {
+            true => Completion::Failed(MS),
+            false if is_slow && !operation.is_read() => Completion::Done(300 * MS),
+            false => Completion::Done(MS),
+        }
+    }
+
+    fn responder(&self, home: Node) -> Node {
+        if self.has_clients_at_n3 && self.outages_ms.is_empty() { Node(3) } else { home }
+    }
+
+    fn on_action(&mut self, now: u64, action: &Action) {
+        if action.fault().is_injection() {
+            self.serves_from = now + self.outages_ms.pop().unwrap_or(0) * MS;
+        }
+    }
+
+    fn is_live(&mut self) -> bool {
+        true
+    }
+
+    fn prepare(&self, run: &mut Run, plan: &Plan) {
+        let second = Duration::from_secs(1);
+        run.enable_final_step(plan, &Store(Some(second / 10)), Some(second), second);
+        run.require_healthy_majority(false);
+        for node in Node::first(3) {
+            run.on_client_created(Some(if self.has_clients_at_n3 { Node(3) } else { node }));
+        }
+    }
+}
+
+const KILL: &str = "at 1s kill n3 for 1s";
+
+#[test]
+fn the_deadline_is_the_recovery_timeout_or_five_times_the_longest_outage() {
+    for (outages_ms, is_missed) in
+        [([0, 900], false), ([0, 1_500], true), ([600, 2_800], false), ([600, 3_800], true)]
+    {
+        assert_eq!(Stalling::new(&outages_ms).misses_deadline(KILL), is_missed, "{outages_ms:?}");
+    }
+}
+
+#[test]
+fn a_write_from_before_the_fault_is_no_service() {
+    assert!(Stalling { has_slow_writes: true, ..Stalling::new(&[0, 3_000]) }.misses_deadline(KILL));
+}
+
+#[test]
+fn a_stall_needs_failed_writes_of_the_workload_at_the_majority() {
+    for has_clients_at_n3 in [false, true] {
+        let cluster = Stalling { has_clients_at_n3, ..Stalling::new(&[0, 3_000]) };
+        assert_eq!(cluster.misses_deadline(KILL), !has_clients_at_n3);
+    }
+}
+
+#[test]
+fn a_kill_is_a_precedent_for_a_partition_but_not_the_reverse() {
+    let cut = "cut n3 | rest";
+    for (first, second, is_precedent) in
+        [(cut, cut, true), ("kill n3", cut, true), (cut, "kill n3", false)]
+    {
+        let schedule = format!("at 1s {first} for 1s; at 4s {second}");
+        let plan = Plan { time_limit_s: 8.0, ..plan(&schedule) };
+        let run = drive(&plan, &profile(), &mut Stalling::new(&[0, 3_000]));
+        assert_eq!(run.missed_deadline.is_some(), is_precedent, "{schedule}");
+    }
+}

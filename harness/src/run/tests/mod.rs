@@ -9,6 +9,7 @@ mod failovers;
 #[cfg(target_os = "linux")]
 mod history_file;
 mod hung_calls;
+mod late_writes;
 mod majority;
 mod membership_in_doubt;
 mod membership_requests;

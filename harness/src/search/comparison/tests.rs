@@ -6,12 +6,15 @@ use super::plan::SharedPlan;
 use super::plan::tests::{candidate, shared_plan};
 use super::summary::{MeasuredRun, RequestStats, StoreSummary};
 use super::test_store;
+use super::tradeoff::{Choice, Tradeoff};
+use super::visibility::Visibility;
 use super::warnings::Figures;
 use crate::judge::machine_delay::MachineDelay;
 use crate::judge::{Judged, Scope, complete, judge_events};
 use crate::results::VerdictKind;
 use crate::run::Recovery;
 use crate::run::fault_log::FaultSpan;
+use crate::run::probe::{Delays, Ending, Sample};
 use crate::run::run_dir::RunDir;
 use crate::workload::WorkloadName;
 
@@ -95,4 +98,17 @@ fn a_stored_delay_becomes_a_warning_beside_the_figures_and_changes_no_verdict() 
     assert!(delay.message.contains("busy") && delay.message.contains("80.0 ms"), "{delay:?}");
     assert_eq!((&delay.seeds[..], delay.under_contention), (&[2, 3][..], false));
     assert_eq!(delay.affects, [Figures::Availability, Figures::Latency]);
+}
+
+#[test]
+fn any_write_that_lags_without_faults_is_a_choice_of_latency() {
+    let shared = small_plan(WorkloadName::default());
+    let mut summary = StoreSummary::new(&candidate(), shared.workload);
+    (1..=3).for_each(|seed| summary.add(MeasuredRun::new(run(&shared, seed))));
+    let mut summary = summary.finished(&shared);
+    for (worst, choice) in [(0, Choice::Consistency), (5, Choice::Latency)] {
+        let calm = [0, 0, worst].map(|ns| vec![Sample { ns, ending: Ending::Complete }]).into();
+        summary.visibility = Some(Visibility::of(&Delays { calm, ..Delays::default() }));
+        assert_eq!(Tradeoff::of(&summary).calm, choice);
+    }
 }

@@ -141,3 +141,18 @@ fn distribution(mut samples: Vec<Sample>) -> Vec<Step> {
     });
     steps.collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_lag_of_a_write_is_a_lower_bound_unless_it_is_complete_at_every_node() {
+        for ending in [Ending::Complete, Ending::Interrupted, Ending::Unfinished] {
+            let lags = vec![Sample { ns: 0, ending: Ending::Complete }, Sample { ns: 9, ending }];
+            let delays = Delays { calm: vec![lags; 3], ..Delays::default() };
+            let is_lower_bound = ending != Ending::Complete;
+            assert_eq!(Visibility::of(&delays).median_lag, Some(Delay { ns: 9, is_lower_bound }));
+        }
+    }
+}

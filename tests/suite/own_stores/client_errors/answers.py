@@ -9,6 +9,7 @@ Values stay JSON text throughout, so that Python rounds no number.
 
 import base64
 import http.client
+import itertools
 import json
 import random
 import re
@@ -21,6 +22,7 @@ role, *habits = sys.argv[1:]
 rng = random.Random(1)
 versions = {}
 lock = threading.Lock()
+reads = itertools.count()
 
 DAMAGE = {
     "cut": lambda body: body[: rng.randrange(1, len(body))],
@@ -97,7 +99,11 @@ class Handler(BaseHTTPRequestHandler):
         is_smoke_test = "rehearsal" in key
         status, body = perform(self.command, key, body, is_smoke_test)
         damages = [DAMAGE[habit] for habit in habits if habit in DAMAGE]
-        if damages and not is_smoke_test and ("always" in habits or rng.random() < 0.15):
+        if "mostly" in habits:
+            is_damaged = self.command == "GET" and next(reads) % 5 != 0
+        else:
+            is_damaged = damages and not is_smoke_test and ("always" in habits or rng.random() < 0.15)
+        if is_damaged and not is_smoke_test:
             body = rng.choice(damages)(body)
         return status, body
 
@@ -117,6 +123,7 @@ class Handler(BaseHTTPRequestHandler):
 
 VALUES = {
     "digits": lambda: f'"{rng.randrange(10**5, 10**6)}"',
+    "digit": lambda: f'"{rng.randrange(1, 10)}"',
     "lookalikes": lambda: json.dumps(rng.choice(["true", "[1]", "1.50", "12e3", "-0", "{}", "é\\ \"", "[1", "a "])),
     "twins": lambda: rng.choice(["5", '"5"', "6", '"six"']),
     "few": lambda: str(rng.randrange(3)),

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::fs;
 
-use rashomon_checker::history::{Value, exact_json};
+use rashomon_checker::history::{Value, exact_json, read_file};
 
 use super::{assert_outcome, test_and_check};
 use crate::support::{CommandOutput, Need, TestDir};
@@ -115,6 +115,22 @@ fn a_store_may_answer_in_plain_text_and_reject_in_json() {
 }
 
 #[test]
+fn a_single_word_is_an_answer_even_after_acknowledgements_in_json() {
+    let Some(dir) = directory() else { return };
+    let tables = format!("fail = ['/error']\n{}", register(READ, "", "fail = ['/error']"));
+    let run = run(&dir, "creates", &tables, SHORT);
+    assert_outcome(&run, &[0], "VALID", "creates");
+    assert!(!run.full_output().contains("not valid JSON"), "{}", run.full_output());
+}
+
+#[test]
+fn only_consecutive_unreadable_final_reads_make_a_run_inconclusive() {
+    let Some(dir) = directory() else { return };
+    let run = run(&dir, "mostly page", &register(READ, "", CAS), SHORT);
+    assert_outcome(&run, &[0], "VALID", "mostly");
+}
+
+#[test]
 fn a_fragment_of_a_page_is_no_value() {
     let Some(dir) = directory() else { return };
     let run =
@@ -172,12 +188,18 @@ const ALL_VALUES: &str = "digits lookalikes integers wide fractions decimals nes
 #[test]
 fn strings_come_back_as_they_were_written() {
     let Some(dir) = directory() else { return };
-    let appends = custom("appends digits")
-        .replace(".read]", ".get]")
-        .replace(".write]\nrequest = 'PUT", ".append]\nrequest = 'PATCH")
-        .replace("'register'", "'kv'");
     assert_only_stale_reads_fail(&dir, "", &custom("digits lookalikes twins"));
-    assert_only_stale_reads_fail(&dir, "", &appends);
+    for kinds in ["appends digits", "appends digit"] {
+        let appends = custom(kinds)
+            .replace(".read]", ".get]")
+            .replace(".write]\nrequest = 'PUT", ".append]\nrequest = 'PATCH")
+            .replace("'register'", "'kv'");
+        assert_only_stale_reads_fail(&dir, "", &appends);
+        let events = read_file(&dir.path().join("runs/latest/history.jsonl")).unwrap().events;
+        let gets = events.iter().filter(|event| &*event.f == "get" && event.value != Value::Nil);
+        let are_strings: BTreeSet<bool> = gets.map(|get| get.value.as_text().is_some()).collect();
+        assert_eq!(are_strings, [true].into(), "{kinds}");
+    }
 }
 
 #[test]

@@ -647,4 +647,21 @@ value = "/steps"
             assert_eq!(classify("write x 5", &response(body)), Ok(Attempt::Done(Value::Int(5))));
         }
     }
+
+    #[test]
+    fn a_single_letter_is_an_answer_but_a_longer_part_of_a_keyword_is_cut() {
+        let lists = "ok = ['= t']; fail = ['= f']";
+        let attempt = |response| classify_by(lists, "cas x 5 6", response, None).attempt;
+        assert!(matches!(attempt("200 t"), Attempt::Done(_)));
+        assert!(matches!(attempt("200 f"), Attempt::Refused(_)));
+        assert!(matches!(attempt("200 tr"), Attempt::Unsure(_)));
+    }
+
+    #[test]
+    fn only_a_condition_with_status_202_itself_accepts_it() {
+        for (lists, is_done) in [("ok = ['2xx']", false), ("ok = ['202']", true)] {
+            let attempt = classify_by(lists, "write x 5", "202 ", None).attempt;
+            assert_eq!(matches!(attempt, Attempt::Done(_)), is_done, "{lists}");
+        }
+    }
 }
