@@ -20,6 +20,14 @@ fn words(text: &str) -> Vec<String> {
     masked(text).split_whitespace().map(str::to_owned).collect()
 }
 
+/// Returns whether `shown` has the `piped` words. A wide terminal cuts a long sentence later, so it may
+/// have further words in place of an ellipsis.
+fn has_same_words(shown: &[String], piped: &[String]) -> bool {
+    let Some(cut) = piped.iter().position(|word| word == "…") else { return shown == piped };
+    shown.starts_with(&piped[..cut])
+        && (cut + 1..=shown.len()).any(|rest| has_same_words(&shown[rest..], &piped[cut + 1..]))
+}
+
 /// Runs `command` on a terminal, and returns its exit code and the final screen, which must be tidy.
 fn screen_of(dir: &TestDir, command: &str, columns: u16) -> (Option<i32>, String) {
     let run = dir.run_on_terminal(shell(dir, command), columns);
@@ -63,8 +71,8 @@ impl Directories {
         let piped = run_in_shell(&self.piped, &format!("{command} 2>&1"));
         let (code, screen) = screen_of(&self.wide, command, WIDE);
         assert_eq!(code, piped.code(), "{command}\n{screen}");
-        let (shown, expected) = (words(&screen), words(&piped.stdout));
-        assert!(shown == expected, "{command} shows\n{screen}\nbut pipes\n{}", piped.stdout);
+        let is_same = has_same_words(&words(&screen), &words(&piped.stdout));
+        assert!(is_same, "{command} shows\n{screen}\nbut pipes\n{}", piped.stdout);
         // A narrow terminal may omit columns, but keeps the last line.
         let (code, screen) = screen_of(&self.narrow, command, NARROW);
         assert_eq!(code, piped.code(), "{command}\n{screen}");
