@@ -14,6 +14,7 @@ use rand_chacha::ChaCha8Rng;
 use rashomon_checker::Spec;
 use rashomon_checker::consistency::{self, Guarantee};
 use rashomon_checker::history::EventType;
+use rashomon_checker::history::{History, read_bytes};
 use rashomon_checker::verdict::ModelChoice;
 use rashomon_checker::verdict::guarantees::{Guarantees, Row, Status};
 
@@ -102,6 +103,8 @@ struct Case {
     history: Vec<Op>,
     /// The history as JSON Lines.
     lines: String,
+    /// The history as the checker has read it from `lines`.
+    loaded: History,
 }
 
 impl fmt::Display for Case {
@@ -115,7 +118,9 @@ impl fmt::Display for Case {
 impl Case {
     fn new(model: Model, seed: u64, bug: Option<Bug>, history: Vec<Op>) -> Self {
         let lines = models::lines(model, &history);
-        Case { model, seed, bug, history, lines }
+        let events = read_bytes(lines.as_bytes(), "history.jsonl", None).expect(&lines).events;
+        let loaded = History::from_events(&events).expect(&lines);
+        Case { model, seed, bug, history, lines, loaded }
     }
 
     /// Returns the store's honest clocks, as the checker names them.
@@ -141,7 +146,7 @@ impl Case {
     }
 
     fn check_with(&self, spec: &Spec) -> Vec<Row> {
-        match spec.check_reader(self.lines.as_bytes(), "history.jsonl") {
+        match spec.check(self.loaded.clone()) {
             Ok(report) => report.guarantees,
             Err(error) => panic!("the history cannot be checked: {error}\n{self}"),
         }

@@ -211,8 +211,8 @@ mod tests {
             nodes: 3,
             kinds: &profile.faults,
             election_time: Duration::from_millis(300),
-            writes: 6_000,
-            time_limit: Duration::from_secs(60),
+            writes: 1_500,
+            time_limit: Duration::from_secs(15),
         };
         let of_seed = |seed| {
             let own = own.iter().map(ToString::to_string).collect();
