@@ -63,8 +63,7 @@ pub use loopback::{
     Protection, SandboxGuard, files_directory, has_namespaces, sandbox_without_namespaces,
 };
 pub use sandbox::host_names::publish_names;
-pub use sandbox::sandbox_with_user_ids;
-pub use sandbox::{privileged_sandbox, sandbox};
+pub use sandbox::{privileged_sandbox, sandbox, sandbox_with_user_ids};
 pub use written_files::WrittenFiles;
 
 pub use crate::deprecated::renamed::hosts::*;

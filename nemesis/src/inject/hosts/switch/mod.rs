@@ -10,8 +10,7 @@ mod tcp_reset;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 
-use super::network::Network;
-use super::network::fixed_addresses;
+use super::network::{Network, fixed_addresses};
 use super::{CONTROL, HostsError, Traffic};
 use crate::inject::link::LinkImpact;
 use crate::language::fault::link_fault::LinkFault;

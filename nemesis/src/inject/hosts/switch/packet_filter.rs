@@ -41,13 +41,13 @@ const LOSSY: Set = Set { name: "lossy", key: &[Source, Destination, Mark], kind:
 const HALF_OPEN: Set =
     Set { name: "half_open", key: &[Source, SourcePort, Destination, DestinationPort], ..CUT };
 /// All links. The counters of this set record delivered packets.
-pub(in crate::inject::hosts) const LINKS: Set = Set { name: "links", ..CUT };
+pub(super) const LINKS: Set = Set { name: "links", ..CUT };
 /// The sets that drop packets.
-pub(in crate::inject::hosts) const FAULTS: [Set; 3] = [CUT, LOSSY, HALF_OPEN];
+pub(super) const FAULTS: [Set; 3] = [CUT, LOSSY, HALF_OPEN];
 
 /// Creates the nftables table that drops and counts packets. IPv6 is blocked so that all traffic is
 /// counted.
-pub(in crate::inject::hosts) async fn create_table(network: &Network) -> Result<(), HostsError> {
+pub(super) async fn create_table(network: &Network) -> Result<(), HostsError> {
     let mut changes = Transaction::new(TABLE);
     for set in [CUT, LOSSY, HALF_OPEN, LINKS] {
         changes.add_set(set);
@@ -80,7 +80,7 @@ pub(in crate::inject::hosts) async fn filter_ports(
 
 /// Adds the rules for packet loss, which need a kernel option of their own. Each packet gets a random
 /// number from 0 to 99, and a lossy link drops it if the number is below the link's loss percentage.
-pub(in crate::inject::hosts) async fn add_loss_rules(network: &Network) -> Result<(), HostsError> {
+pub(super) async fn add_loss_rules(network: &Network) -> Result<(), HostsError> {
     let rules = [
         Rule::default().mark_randomly(100),
         ipv4().in_set(LOSSY).drop(),
@@ -96,16 +96,13 @@ pub(in crate::inject::hosts) fn ipv4() -> Rule {
 }
 
 /// Adds `links` to the set that counts delivered packets.
-pub(in crate::inject::hosts) async fn add_link_counters(
-    network: &Network,
-    links: &[Link],
-) -> Result<(), HostsError> {
+pub(super) async fn add_link_counters(network: &Network, links: &[Link]) -> Result<(), HostsError> {
     let keys = links.iter().flat_map(|link| address_pairs(network, *link));
     add_keys(network, LINKS, keys.collect()).await
 }
 
 /// Drops all packets on `links`.
-pub(in crate::inject::hosts) async fn cut_links(
+pub(super) async fn cut_links(
     network: &Network,
     links: impl Iterator<Item = Link>,
 ) -> Result<(), HostsError> {
@@ -114,7 +111,7 @@ pub(in crate::inject::hosts) async fn cut_links(
 
 /// Makes links drop `share` of their packets. `links` pairs each link with its current loss rate,
 /// if any.
-pub(in crate::inject::hosts) async fn set_packet_loss(
+pub(super) async fn set_packet_loss(
     network: &Network,
     links: impl Iterator<Item = (Link, Option<Percent>)>,
     share: Percent,
@@ -138,7 +135,7 @@ pub(in crate::inject::hosts) async fn set_packet_loss(
 }
 
 /// Drops all packets of `connections`, in both directions.
-pub(in crate::inject::hosts) async fn drop_connections(
+pub(super) async fn drop_connections(
     network: &Network,
     connections: &[Connection],
 ) -> Result<(), HostsError> {
@@ -148,9 +145,7 @@ pub(in crate::inject::hosts) async fn drop_connections(
 }
 
 /// Stops dropping packets on all links.
-pub(in crate::inject::hosts) async fn clear_drop_rules(
-    network: &Network,
-) -> Result<(), HostsError> {
+pub(super) async fn clear_drop_rules(network: &Network) -> Result<(), HostsError> {
     let mut changes = Transaction::new(TABLE);
     for set in FAULTS {
         changes.flush_set(set);
@@ -159,7 +154,7 @@ pub(in crate::inject::hosts) async fn clear_drop_rules(
 }
 
 /// Returns the packets of each link that matched any of `sets`.
-pub(in crate::inject::hosts) async fn read_counters(
+pub(super) async fn read_counters(
     network: &Network,
     sets: &'static [Set<'_>],
 ) -> Result<BTreeMap<Link, PacketCounts>, HostsError> {
