@@ -21,11 +21,13 @@ fn words(text: &str) -> Vec<String> {
 }
 
 /// Returns whether `shown` has the `piped` words. A wide terminal cuts a long sentence later, so it may
-/// have further words in place of an ellipsis.
+/// have further words before an ellipsis.
 fn has_same_words(shown: &[String], piped: &[String]) -> bool {
-    let Some(cut) = piped.iter().position(|word| word == "…") else { return shown == piped };
-    shown.starts_with(&piped[..cut])
-        && (cut + 1..=shown.len()).any(|rest| has_same_words(&shown[rest..], &piped[cut + 1..]))
+    let is_cut = |word: &String| word == "…";
+    let [shown, piped] = [shown, piped].map(|words| words.split(is_cut).collect::<Vec<_>>());
+    shown.len() == piped.len()
+        && shown.last() == piped.last()
+        && shown.iter().zip(&piped).all(|(shown, piped)| shown.starts_with(piped))
 }
 
 /// Runs `command` on a terminal, and returns its exit code and the final screen, which must be tidy.

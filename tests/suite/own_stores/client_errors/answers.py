@@ -100,7 +100,7 @@ class Handler(BaseHTTPRequestHandler):
         status, body = perform(self.command, key, body, is_smoke_test)
         damages = [DAMAGE[habit] for habit in habits if habit in DAMAGE]
         if "mostly" in habits:
-            is_damaged = self.command == "GET" and next(reads) % 5 != 0
+            is_damaged = self.command == "GET" and next(reads) % 3 != 0
         else:
             is_damaged = damages and not is_smoke_test and ("always" in habits or rng.random() < 0.15)
         if is_damaged and not is_smoke_test:
