@@ -23,8 +23,8 @@ fn words(text: &str) -> Vec<String> {
 /// Returns whether `shown` has the `piped` words. A wide terminal cuts a long sentence later, so it may
 /// have further words before an ellipsis.
 fn has_same_words(shown: &[String], piped: &[String]) -> bool {
-    let is_cut = |word: &String| word == "…";
-    let [shown, piped] = [shown, piped].map(|words| words.split(is_cut).collect::<Vec<_>>());
+    let [shown, piped] = [shown, piped].map(|words| words.join(" "));
+    let [shown, piped] = [&shown, &piped].map(|text| text.split(" …").collect::<Vec<_>>());
     shown.len() == piped.len()
         && shown.last() == piped.last()
         && shown.iter().zip(&piped).all(|(shown, piped)| shown.starts_with(piped))
