@@ -73,6 +73,7 @@ pub(super) struct RetryingClient {
     last_session: Option<SessionId>,
     problems: Vec<ClientProblem>,
     /// The time from which an operation starts a race in the background.
+    #[cfg_attr(not(target_os = "linux"), allow(dead_code, reason = "only Linux has races"))]
     next_race: Option<Instant>,
 }
 
