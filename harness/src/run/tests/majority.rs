@@ -6,6 +6,13 @@ use super::failovers::Store;
 use super::*;
 use driver::{Completion, drive_until};
 
+/// Gives a healthy majority one second to serve, in a store that does not claim to survive a minority.
+fn enforce_rule(run: &mut Run, plan: &Plan) {
+    let second = Duration::from_secs(1);
+    run.enable_final_step(plan, &Store(Some(second / 10)), Some(second), second);
+    run.require_healthy_majority(false);
+}
+
 /// A cluster whose leader n1 needs all nodes from 3 s on.
 #[derive(Default)]
 struct Brittle {
@@ -37,9 +44,7 @@ impl ClusterBehaviour for Brittle {
     }
 
     fn prepare(&self, run: &mut Run, plan: &Plan) {
-        let second = Duration::from_secs(1);
-        run.enable_final_step(plan, &Store(Some(second / 10)), Some(second), second);
-        run.require_healthy_majority(false);
+        enforce_rule(run, plan);
         for node in Node::first(3) {
             run.on_client_created(Some(node).filter(|_| !self.clients_choose_nodes));
         }
@@ -182,9 +187,7 @@ impl ClusterBehaviour for Stalling {
     }
 
     fn prepare(&self, run: &mut Run, plan: &Plan) {
-        let second = Duration::from_secs(1);
-        run.enable_final_step(plan, &Store(Some(second / 10)), Some(second), second);
-        run.require_healthy_majority(false);
+        enforce_rule(run, plan);
         for node in Node::first(3) {
             run.on_client_created(Some(if self.has_clients_at_n3 { Node(3) } else { node }));
         }
