@@ -35,6 +35,8 @@ use writers::Writers;
 
 /// The name of the finding that no operation succeeded after the first random fault.
 const FROZEN: &str = "frozen";
+/// A store may serve for one heartbeat interval before it notices a fault. Ten to an election is usual.
+const HEARTBEATS_PER_ELECTION: u64 = 10;
 /// The deadline as a multiple of a declared election time, which allows for many split votes.
 const DECLARED_ELECTIONS: u32 = 10;
 /// The same for a default election time, which is generous itself.
@@ -315,9 +317,10 @@ impl Run {
             return;
         };
         let Some(first_fault) = self.faults.first_injected else { return };
-        let length = self.out.now - first_fault;
+        let length = self.out.now - first_fault.max(liveness.last_success);
+        let noticed = first_fault + liveness.election_time / HEARTBEATS_PER_ELECTION;
         let has_healed = self.executed_steps().iter().any(|step| !step.fault.is_injection());
-        let is_frozen = liveness.last_success < first_fault
+        let is_frozen = liveness.last_success < noticed
             && has_healed
             && length >= liveness.election_time.saturating_mul(2);
         if !is_frozen || !self.faults.failovers.is_enforced {
@@ -330,8 +333,8 @@ impl Run {
             false => "that may be a bug",
         };
         let message = format!(
-            "no operation succeeded in the {} from the first fault to the end of the workload, so a \
-             connected majority served nothing, even after a fault was healed; {advice}",
+            "no operation succeeded in the {} from just after the first fault to the end of the workload, \
+             so a connected majority served nothing, even after a fault was healed; {advice}",
             span(length)
         );
         self.out.record(fault_log::finding(

@@ -288,19 +288,22 @@ fn a_run_is_minimised_from_the_times_and_nodes_that_its_faults_had() {
     }
 }
 
-/// A cluster that serves nothing after its first fault.
+/// A cluster that serves nothing from `delay` after its first fault.
 struct Fragile {
     store: Store,
-    is_down: bool,
+    delay: u64,
+    down_from: u64,
 }
 
 impl ClusterBehaviour for Fragile {
-    fn perform(&mut self, _: u64, _: usize, _: &Operation) -> Completion {
-        if self.is_down { Completion::Failed(MS) } else { Completion::Done(MS) }
+    fn perform(&mut self, now: u64, _: usize, _: &Operation) -> Completion {
+        if now >= self.down_from { Completion::Failed(MS) } else { Completion::Done(MS) }
     }
 
-    fn on_action(&mut self, _: u64, action: &Action) {
-        self.is_down |= action.fault().is_injection();
+    fn on_action(&mut self, now: u64, action: &Action) {
+        if action.fault().is_injection() {
+            self.down_from = self.down_from.min(now + self.delay);
+        }
     }
 
     fn is_live(&mut self) -> bool {
@@ -314,17 +317,34 @@ impl ClusterBehaviour for Fragile {
     }
 }
 
+/// Returns the time from the first fault to the end of the workload of [`run_fragile`].
+fn time_after_first_fault() -> u64 {
+    10_000 * MS - run_fragile(MS, 0).faults()[0].from_ns
+}
+
+fn run_fragile(election_time: u64, delay: u64) -> RecordedTestRun {
+    let store = Store(Some(Duration::from_nanos(election_time)));
+    let plan = Plan { rate: 200.0, ..random_plan("kill", 1, 10) };
+    drive(&plan, &profile(), &mut Fragile { store, delay, down_from: u64::MAX })
+}
+
+fn is_frozen(election_time: u64, delay: u64) -> bool {
+    let events = run_fragile(election_time, delay).events;
+    let mut findings = events.iter().filter_map(Finding::of_event);
+    findings.any(|finding| finding.name.as_deref() == Some("frozen"))
+}
+
 #[test]
 fn a_cluster_is_frozen_after_two_election_times_without_a_success() {
-    let plan = random_plan("kill", 1, 10);
-    let run_with = |election_time: u64| {
-        let store = Store(Some(Duration::from_nanos(election_time)));
-        drive(&plan, &profile(), &mut Fragile { store, is_down: false })
-    };
-    let length = 10_000 * MS - run_with(MS).faults()[0].from_ns;
-    for (election_time, is_frozen) in [(length * 45 / 100, true), (length * 55 / 100, false)] {
-        let events = run_with(election_time).events;
-        let mut findings = events.iter().filter_map(Finding::of_event);
-        assert_eq!(findings.any(|finding| finding.name.as_deref() == Some("frozen")), is_frozen);
+    let length = time_after_first_fault();
+    assert!(is_frozen(length * 45 / 100, 0));
+    assert!(!is_frozen(length * 55 / 100, 0));
+}
+
+#[test]
+fn a_cluster_that_serves_only_until_it_notices_its_first_fault_is_frozen() {
+    let election_time = 2_000 * MS;
+    for (delay_ms, expected) in [(0, true), (20, true), (150, true), (300, false), (2_000, false)] {
+        assert_eq!(is_frozen(election_time, delay_ms * MS), expected, "{delay_ms} ms");
     }
 }
