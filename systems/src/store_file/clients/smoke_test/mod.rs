@@ -202,8 +202,8 @@ enum Key {
 struct AbsenceTrial {
     /// The number of the key that is being tried.
     key: u32,
-    /// Whether a read of that key was rejected before its first write.
-    was_rejected: bool,
+    /// Whether a read of that key failed before its first write.
+    has_failed: bool,
     /// The number of keys in a row that could be read only once written.
     confirmed: u32,
 }
@@ -239,19 +239,19 @@ impl SmokeTest<'_> {
     async fn reads_only_written_keys(&mut self, trial: &mut AbsenceTrial) -> bool {
         let key = format!("written-{}-{SMOKE_TEST_KEY}", trial.key);
         let Some(check) = WriteReadCheck::on_key(self.workload, &key, 1) else { return false };
-        if !trial.was_rejected {
-            let outcome = self.client.perform(&check.read).await.outcome;
-            if !matches!(outcome, Outcome::Fail(why) | Outcome::Info(why) if why != TIMEOUT) {
+        if !trial.has_failed {
+            // A rejected read is retried until its time is up, so it may also end in a timeout.
+            if matches!(self.client.perform(&check.read).await.outcome, Outcome::Ok(_)) {
                 trial.confirmed = 0;
                 return false;
             }
-            trial.was_rejected = true;
+            trial.has_failed = true;
         }
         // A write may become visible late, so the key stays on trial until it has been read.
         if matches!(self.client.perform(&check.write).await.outcome, Outcome::Ok(_))
             && matches!(self.client.perform(&check.read).await.outcome, Outcome::Ok(value) if !value.is_nil())
         {
-            (trial.key, trial.was_rejected) = (trial.key + 1, false);
+            (trial.key, trial.has_failed) = (trial.key + 1, false);
             trial.confirmed += 1;
         }
         trial.confirmed == ABSENT_FAILURES
@@ -482,6 +482,8 @@ mod tests {
         reads_nil: bool,
         /// The number of compare-and-sets to reject, and the error.
         cas_rejections: (u32, &'static str),
+        /// The errors with which reads of absent keys fail, in turn.
+        absent_errors: Vec<&'static str>,
     }
 
     impl MockClient {
@@ -489,6 +491,11 @@ mod tests {
             let found = self.data.get(&operation.key_name()).cloned().unwrap_or_default();
             match (&*operation.f, operation.expected_and_new()) {
                 ("read" | "get", _) if self.reads_nil => return Outcome::Ok(Value::Nil),
+                ("read" | "get", _) if found.is_nil() && !self.absent_errors.is_empty() => {
+                    let error = self.absent_errors[0];
+                    self.absent_errors.rotate_left(1);
+                    return Outcome::Fail(error.into());
+                }
                 ("read" | "get", _) => return Outcome::Ok(found),
                 ("cas", _) if self.cas_rejections.0 > 0 => {
                     self.cas_rejections.0 -= 1;
@@ -596,6 +603,24 @@ mod tests {
             )
             .await;
             assert_eq!(missing.unwrap().is_some(), is_missing, "{cas_rejections:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn absent_keys_are_found_unreadable_even_if_some_reads_end_in_a_timeout() {
+        for errors in [
+            vec!["404"],
+            vec!["404", TIMEOUT],
+            vec![TIMEOUT, "404"],
+            vec!["404", TIMEOUT, TIMEOUT],
+            vec![TIMEOUT, TIMEOUT, "404"],
+        ] {
+            let mut client = MockClient { absent_errors: errors.clone(), ..MockClient::default() };
+            let (deadline, mut survey) = (Instant::now() + JOINING_TIMEOUT, Survey::default());
+            let result =
+                run(&mut client, WorkloadName::default(), true, deadline, &mut survey).await;
+            assert!(result.is_ok(), "{errors:?}: {result:?}");
+            assert_eq!(survey.missing, [MissingOperation::AbsentRead("404".into())], "{errors:?}");
         }
     }
 
