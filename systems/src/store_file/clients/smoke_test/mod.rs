@@ -265,6 +265,7 @@ impl SmokeTest<'_> {
         key: Key,
     ) -> Result<Value, SystemError> {
         let read = self.read.clone();
+        let started = Instant::now();
         let mut trial = AbsenceTrial::default();
         // Errors of the client program are not transient, so give up after three.
         let (mut attempts_left, mut last_error) = (3, String::new());
@@ -286,14 +287,19 @@ impl SmokeTest<'_> {
             let is_client_error = last_error.starts_with(CLIENT_ERROR_PREFIX);
             attempts_left -= i32::from(is_client_error);
             let is_rejection = !is_client_error && last_error != TIMEOUT;
-            if key == Key::Absent
-                && is_rejection
-                && self.workload.can_avoid_absent_keys()
-                && self.reads_only_written_keys(&mut trial).await
-            {
-                self.survey.missing.push(MissingOperation::AbsentRead(last_error));
-                self.extend_deadline();
-                return Ok(Value::Nil);
+            if key == Key::Absent && is_rejection && self.workload.can_avoid_absent_keys() {
+                let was_serving = trial.key > 0;
+                if self.reads_only_written_keys(&mut trial).await {
+                    self.survey.missing.push(MissingOperation::AbsentRead(last_error));
+                    self.extend_deadline();
+                    return Ok(Value::Nil);
+                }
+                // The store has just served for the first time, so its earlier errors prove nothing.
+                if !was_serving && trial.key > 0 {
+                    last_error.clear();
+                    self.deadline += started.elapsed();
+                    continue;
+                }
             }
             if attempts_left == 0 || !self.wait_for_retry().await {
                 return Err(setup_error(&format!("no read succeeds: {last_error}")));
@@ -622,6 +628,22 @@ mod tests {
             assert!(result.is_ok(), "{errors:?}: {result:?}");
             assert_eq!(survey.missing, [MissingOperation::AbsentRead("404".into())], "{errors:?}");
         }
+    }
+
+    #[tokio::test]
+    async fn only_a_rejection_by_a_serving_store_is_about_the_absent_key() {
+        let run_with = async |errors: [&'static str; 2]| {
+            let absent_errors = [vec![errors[0]], vec![errors[1]; 1_000]].concat();
+            let mut client = MockClient { absent_errors, ..MockClient::default() };
+            let mut survey = Survey::default();
+            let result =
+                run(&mut client, WorkloadName::default(), true, Instant::now(), &mut survey).await;
+            result.map(|_| survey.missing).map_err(|error| error.to_string())
+        };
+        let missing = vec![MissingOperation::AbsentRead("404".into())];
+        assert_eq!(run_with(["no leader", "404"]).await, Ok(missing));
+        let hung = run_with(["no leader", TIMEOUT]).await;
+        assert!(hung.unwrap_err().ends_with("no read succeeds: timeout"));
     }
 
     /// A client that rejects one operation, and returns a plausible result for all others.
