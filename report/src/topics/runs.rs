@@ -84,8 +84,9 @@ pub(super) const TOPICS: &[Topic] = topics! {
          its deadline. It had to, because the store claims to survive the loss of any minority, or \
          had served without the same nodes before. The verdict is VIOLATION."
     "frozen":
-        "A problem: no operation succeeded from the first random fault to the end of the workload, \
-         even after a fault was healed. Unless there is a violation, the verdict is UNKNOWN."
+        "A problem: no operation succeeded from just after the first random fault to the end of the \
+         workload, even after a fault was healed. Unless there is a violation, the verdict is \
+         UNKNOWN."
     "no-reads, no-writes":
         "A problem: no read (or no write) succeeded during the workload, so consistency was not \
          tested. Final reads do not count. Unless there is a violation, the verdict is UNKNOWN."

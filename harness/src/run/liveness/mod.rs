@@ -33,7 +33,7 @@ use final_step::FinalStep;
 use updates::{AcceptedUpdates, rejection};
 use writers::Writers;
 
-/// The name of the finding that no operation succeeded after the first random fault.
+/// The name of the finding that no operation succeeded from just after the first random fault.
 const FROZEN: &str = "frozen";
 /// A store may serve for one heartbeat interval before it notices a fault. Ten to an election is usual.
 const HEARTBEATS_PER_ELECTION: u64 = 10;
@@ -310,8 +310,9 @@ impl Run {
         }
     }
 
-    /// Records a finding if the workload, which ends now, has got nothing done since its first random
-    /// fault. A missed deadline would need an obligation, so this only prevents a VALID verdict.
+    /// Records a finding if the workload, which ends now, has got nothing done since just after its
+    /// first random fault. A missed deadline would need an obligation, so this only prevents a VALID
+    /// verdict.
     pub(super) fn check_for_freeze(&mut self) {
         let Some(liveness) = self.liveness.as_ref().filter(|state| state.has_random_faults) else {
             return;

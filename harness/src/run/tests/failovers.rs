@@ -337,8 +337,9 @@ fn is_frozen(election_time: u64, delay: u64) -> bool {
 #[test]
 fn a_cluster_is_frozen_after_two_election_times_without_a_success() {
     let length = time_after_first_fault();
-    assert!(is_frozen(length * 45 / 100, 0));
-    assert!(!is_frozen(length * 55 / 100, 0));
+    assert!(is_frozen(length * 49 / 100, 0));
+    assert!(!is_frozen(length * 51 / 100, 0));
+    assert!(!is_frozen(length * 49 / 100, length * 4 / 100));
 }
 
 #[test]
