@@ -100,24 +100,25 @@ impl CollectionHistory {
         results.collect::<BTreeSet<Value>>().len() == 1
     }
 
-    /// Returns the sums of the increments that certainly and that possibly took effect before `by`.
-    fn counter_bounds(&self, by: u64) -> (i64, i64) {
-        let sum = |of: &dyn Fn(&&Op) -> bool| -> i64 {
-            self.inserts.iter().filter(of).filter_map(|op| op.input.as_int()).sum()
-        };
-        let is_certain = |op: &&Op| op.kind == EventType::Ok && op.ret < by;
-        (sum(&is_certain), sum(&|op| op.call < by))
+    /// Returns the sums of all increments that are `required`, and any subset of the `optional` others.
+    fn sums(&self, required: impl Fn(&Op) -> bool, optional: impl Fn(&Op) -> bool) -> Vec<i64> {
+        let mut sums = vec![0];
+        for op in &self.inserts {
+            let amount = op.input.as_int().unwrap_or(0);
+            if required(op) {
+                sums.iter_mut().for_each(|sum| *sum += amount);
+            } else if optional(op) {
+                sums = sums.iter().flat_map(|sum| [*sum, sum + amount]).collect();
+            }
+        }
+        sums
     }
 
     fn nothing_lost(&self) -> bool {
         let finals = self.finals();
         let seen: Vec<Value> = finals.iter().flat_map(|read| elements(&read.output)).collect();
         let acknowledged = self.inserts.iter().filter(|op| op.kind == EventType::Ok);
-        let mut sums = vec![self.counter_bounds(u64::MAX).0];
-        for op in self.inserts.iter().filter(|op| op.kind != EventType::Ok) {
-            let amount = op.input.as_int().unwrap_or(0);
-            sums = sums.iter().flat_map(|sum| [*sum, sum + amount]).collect();
-        }
+        let sums = self.sums(|op| op.kind == EventType::Ok, |_| true);
         let is_possible = |read: &&Op| read.output.as_int().is_some_and(|it| sums.contains(&it));
         match self.is_counter() {
             true => finals.iter().any(is_possible),
@@ -131,7 +132,7 @@ impl CollectionHistory {
 
     fn nothing_from_nowhere(&self) -> bool {
         self.reads.iter().all(|read| match read.output.as_int() {
-            Some(sum) => (0..=self.counter_bounds(read.ret).1).contains(&sum),
+            Some(sum) => self.sums(|_| false, |op| op.call < read.ret).contains(&sum),
             None => elements(&read.output).iter().all(|element| {
                 self.inserts.iter().any(|op| op.input == *element && op.call < read.ret)
             }),

@@ -143,7 +143,9 @@ fn execute(workload: &str, state: &mut State, op: &Op) -> Option<Value> {
         (_, "write" | "put" | "delete") => *value = input,
         (_, "cas") => {
             let [expected, new] = input.as_list()? else { return None };
-            if expected != value && !(is_absent(expected) && is_absent(value)) {
+            // A store may or may not tell a missing key from an empty string.
+            let is_alike = is_absent(expected) && is_absent(value);
+            if expected != value && (!is_alike || recorded == Value::Bool(false)) {
                 return Some(Value::Bool(false));
             }
             *value = new.clone();
