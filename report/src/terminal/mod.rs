@@ -144,8 +144,9 @@ fn line_count(text: &Styled) -> usize {
 
 /// Formats the lines below the diagnosis: other findings, what was tested, and how to reproduce it.
 fn format_footer(results: &Results, look: &Look) -> Styled {
-    let mut text =
-        format_findings(&results.findings(), look) + format_other_violations(results, look);
+    let is_in_table = |name: &str| results.checked_guarantees().any(|row| &*row.guarantee == name);
+    let mut text = format_problems(&results.findings(), &is_in_table, look)
+        + format_other_violations(results, look);
     for warning in results.warnings.iter().filter(|_| results.verdict == VerdictKind::Violation) {
         text += look.labelled(Ink::Name, "documented", warning);
     }
@@ -191,6 +192,11 @@ fn format_properties(results: &Results, look: &Look) -> Styled {
 /// all other findings.
 #[doc(hidden)]
 pub fn format_findings(findings: &Findings, look: &Look) -> Styled {
+    format_problems(findings, &|_| true, look)
+}
+
+/// Like [`format_findings`], for a table that has a row for each name that `is_in_table`.
+fn format_problems(findings: &Findings, is_in_table: &dyn Fn(&str) -> bool, look: &Look) -> Styled {
     const MAX_LISTED: usize = 5;
     /// Maximum number of characters shown of a line of a finding's details.
     const MAX_DETAIL_CHARS: usize = 300;
@@ -220,7 +226,9 @@ pub fn format_findings(findings: &Findings, look: &Look) -> Styled {
         FindingKind::Invariant if finding.waived => true,
         _ if finding.name.as_deref().is_some_and(names_property) => true,
         // Findings of these kinds already appear in the table of guarantees or in the diagnosis.
-        FindingKind::Guarantee | FindingKind::Undecided | FindingKind::Invariant => false,
+        FindingKind::Guarantee | FindingKind::Invariant => false,
+        FindingKind::Undecided if finding.name.as_deref().is_some_and(is_in_table) => false,
+        FindingKind::Undecided if finding.waived => false,
         FindingKind::RunFailed => true,
         // Once there is a violation, findings that would only make the verdict UNKNOWN are
         // irrelevant.

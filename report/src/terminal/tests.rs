@@ -223,3 +223,20 @@ fn a_further_problem_says_whether_it_is_waived() {
         assert!(text.starts_with(label) && text.contains("n2 crashed"), "{text}");
     }
 }
+
+#[test]
+fn an_undecided_guarantee_hides_no_other_reason_for_an_unknown_verdict() {
+    for name in [None, Some("discarded-outcomes"), Some("power-loss")] {
+        let mut results = check_history(STALE_READ_HISTORY, "raft", "regular,monotonic-writes");
+        for row in results.guarantees.iter_mut().filter(|row| row.given) {
+            row.verdict = guarantees::Status::Unknown;
+        }
+        let mut problem = Finding::new(FindingKind::Undecided, "results were discarded");
+        problem.name = name.map(str::to_owned);
+        results.add_finding(problem);
+        let text = render(&results, &colourless_look(None, Detail::Normal));
+        let others: Vec<&str> = text.lines().filter(|line| line.starts_with("also ")).collect();
+        assert!(text.starts_with("UNKNOWN "), "{text}");
+        assert_eq!(others, ["also       results were discarded"], "{text}");
+    }
+}
