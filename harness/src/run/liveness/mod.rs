@@ -334,8 +334,8 @@ impl Run {
             false => "that may be a bug",
         };
         let message = format!(
-            "no operation succeeded in the {} from just after the first fault to the end of the workload, \
-             so a connected majority served nothing, even after a fault was healed; {advice}",
+            "a connected majority served nothing in the {} from just after the first fault to the end of \
+             the workload, even after a fault was healed; {advice}",
             span(length)
         );
         self.out.record(fault_log::finding(
