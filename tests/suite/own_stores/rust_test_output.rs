@@ -47,6 +47,12 @@ impl fmt::Display for Counted {
     }
 }
 
+/// Has its own frame in a backtrace, even in an optimised build.
+#[inline(never)]
+fn assert_is_primary(node: Node) {
+    assert_eq!(node, Node(1), "a backup serves");
+}
+
 impl<const KIND: u8> Embedded for Failover<KIND> {
     const NAME: &str = "failover";
     const FUNCTIONS: &[&str] = &["read", "write"];
@@ -86,7 +92,7 @@ impl<const KIND: u8> Embedded for Failover<KIND> {
         }
         match KIND {
             LOGS if self.node != Node(1) => tracing::info!("a backup serves {operation}"),
-            PANICS => assert_eq!(self.node, Node(1), "a backup serves"),
+            PANICS => assert_is_primary(self.node),
             FLOODS => tracing::info!("{}", "x".repeat(200_000)),
             COUNTS => tracing::info!("{Counted}"),
             _ => {}
@@ -319,7 +325,7 @@ fn panics_go_into_the_log_and_not_to_the_output() {
     assert_eq!(output.matches("a backup serves").count(), 4, "{output}");
     let log = logged(&dir).join("\n");
     assert!(log.contains(&format!("ERROR panicked at {}", file!())), "{log}");
-    assert!(log.contains("::perform"), "no backtrace: {log}");
+    assert!(log.contains("::assert_is_primary"), "no backtrace: {log}");
 }
 
 #[test]
