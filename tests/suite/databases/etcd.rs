@@ -32,8 +32,9 @@ fn etcd_is_linearizable_under_partitions_kills_pauses_and_clock_drift() {
 fn compacting_the_log_makes_a_member_that_was_cut_off_need_a_snapshot() {
     let Some(dir) = TestDir::for_database("etcd") else { return };
     let schedule = "then transfer to n1; then wait for membership within 3s; then cut n3 | rest; \
-                    then admin compact-log on n1; then wait 7s; then heal";
-    let arguments = ["--time-limit", "11s", "--rate", "10", "--schedule", schedule];
+                    then admin compact-log on n1; then wait for admin within 11s; then wait 1s; \
+                    then heal";
+    let arguments = ["--time-limit", "20s", "--rate", "10", "--schedule", schedule];
     let run = dir.test_database("etcd:snapshots=frequent", &arguments);
     assert_eq!(run.code(), Some(0), "{}", run.full_output());
     let log = std::fs::read_to_string(dir.latest_run().join("nodes/n3/log")).expect("a log");
@@ -45,11 +46,14 @@ fn compacting_the_log_makes_a_member_that_was_cut_off_need_a_snapshot() {
 #[ignore = "slow tier"]
 fn etcd_is_linearizable_during_membership_changes() {
     let Some(dir) = TestDir::for_database("etcd") else { return };
-    let schedule = "at 5.5s add; at 8s transfer to n2; at 10s retire leader";
-    let arguments = ["--time-limit", "14s", "--schedule", schedule];
+    let schedule = "then wait 5.5s; then add; then wait for membership within 15s; \
+                    then transfer to n2; then wait for membership within 5s; then retire leader";
+    // On a busy machine a new member takes many seconds to start.
+    let arguments = ["--time-limit", "30s", "--schedule", schedule];
     let run = test(&dir, "etcd", &arguments);
     assert_eq!(run.code(), Some(0), "{}", run.full_output());
     assert!(run.stderr.contains("add n4: done"), "{}", run.full_output());
+    assert!(run.stderr.contains("to be removed and shut down"), "{}", run.full_output());
     assert!(run.stdout.contains("operations are linearizable"), "{}", run.full_output());
 }
 
