@@ -144,8 +144,7 @@ fn line_count(text: &Styled) -> usize {
 
 /// Formats the lines below the diagnosis: other findings, what was tested, and how to reproduce it.
 fn format_footer(results: &Results, look: &Look) -> Styled {
-    let is_in_table = |name: &str| results.checked_guarantees().any(|row| &*row.guarantee == name);
-    let mut text = format_problems(&results.findings(), &is_in_table, look)
+    let mut text = format_problems(&results.findings(), &results.guarantees, look)
         + format_other_violations(results, look);
     for warning in results.warnings.iter().filter(|_| results.verdict == VerdictKind::Violation) {
         text += look.labelled(Ink::Name, "documented", warning);
@@ -187,16 +186,17 @@ fn format_properties(results: &Results, look: &Look) -> Styled {
     look.labelled(Ink::Name, "properties", &properties::totals(&rows)) + lines.collect::<Styled>()
 }
 
-/// Formats the findings that the verdict line and the table of guarantees omit. These are the
+/// Like [`format_problems`], without a table of guarantees.
+#[doc(hidden)]
+pub fn format_findings(findings: &Findings, look: &Look) -> Styled {
+    format_problems(findings, &[], look)
+}
+
+/// Formats the findings that the verdict line and the `table` of guarantees omit. These are the
 /// details of the finding that decided the verdict, such as the tail of a crashed node's log, and
 /// all other findings.
 #[doc(hidden)]
-pub fn format_findings(findings: &Findings, look: &Look) -> Styled {
-    format_problems(findings, &|_| true, look)
-}
-
-/// Like [`format_findings`], for a table that has a row for each name that `is_in_table`.
-fn format_problems(findings: &Findings, is_in_table: &dyn Fn(&str) -> bool, look: &Look) -> Styled {
+pub fn format_problems(findings: &Findings, table: &[Row], look: &Look) -> Styled {
     const MAX_LISTED: usize = 5;
     /// Maximum number of characters shown of a line of a finding's details.
     const MAX_DETAIL_CHARS: usize = 300;
@@ -221,14 +221,21 @@ fn format_problems(findings: &Findings, is_in_table: &dyn Fn(&str) -> bool, look
     let decisive = findings.decisive();
     let is_violation = findings.verdict() == VerdictKind::Violation;
     let has_run_failed = decisive.is_some_and(|it| it.kind == FindingKind::RunFailed);
+    let is_in_table =
+        |finding: &Finding| table.iter().any(|row| finding.name.as_deref() == Some(&row.guarantee));
+    // Each node may have the same problem, with the same advice.
+    let is_repeated = |finding: &Finding| {
+        let mut earlier = findings.iter().take_while(|other| *other != finding);
+        finding.name.is_some() && earlier.any(|other| !other.waived && other.name == finding.name)
+    };
     let is_listed = |finding: &&Finding| match finding.kind {
         _ if Some(*finding) == decisive => false,
         FindingKind::Invariant if finding.waived => true,
         _ if finding.name.as_deref().is_some_and(names_property) => true,
         // Findings of these kinds already appear in the table of guarantees or in the diagnosis.
         FindingKind::Guarantee | FindingKind::Invariant => false,
-        FindingKind::Undecided if finding.name.as_deref().is_some_and(is_in_table) => false,
-        FindingKind::Undecided if finding.waived => false,
+        FindingKind::Undecided if finding.waived || is_in_table(finding) => false,
+        FindingKind::Undecided if is_repeated(finding) => false,
         FindingKind::RunFailed => true,
         // Once there is a violation, findings that would only make the verdict UNKNOWN are
         // irrelevant.

@@ -231,9 +231,12 @@ fn an_undecided_guarantee_hides_no_other_reason_for_an_unknown_verdict() {
         for row in results.guarantees.iter_mut().filter(|row| row.given) {
             row.verdict = guarantees::Status::Unknown;
         }
-        let mut problem = Finding::new(FindingKind::Undecided, "results were discarded");
-        problem.name = name.map(str::to_owned);
-        results.add_finding(problem);
+        let repetition = name.map(|_| "the same happened at another node");
+        for message in ["results were discarded"].into_iter().chain(repetition) {
+            let mut problem = Finding::new(FindingKind::Undecided, message);
+            problem.name = name.map(str::to_owned);
+            results.add_finding(problem);
+        }
         let text = render(&results, &colourless_look(None, Detail::Normal));
         let others: Vec<&str> = text.lines().filter(|line| line.starts_with("also ")).collect();
         assert!(text.starts_with("UNKNOWN "), "{text}");

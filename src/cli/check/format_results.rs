@@ -13,7 +13,7 @@ use rashomon_harness::results::VerdictKind;
 use rashomon_report::cases::{Case, CaseOutcome};
 use rashomon_report::document::{Block, Column, Row, Table, Text, to_plain_text, to_styled};
 use rashomon_report::terminal::{
-    Detail, Ink, Look, Styled, evidence_within, fit_on_screen, format_cause, format_findings,
+    Detail, Ink, Look, Styled, evidence_within, fit_on_screen, format_cause, format_problems,
     linearizability_counterexample_within, one_line, short_counterexample_within,
 };
 use serde::Serialize;
@@ -216,8 +216,9 @@ pub(super) fn format_details(
         rows => rows,
     };
     if let Some(finding) = checked.findings().decisive() {
-        let is_of_row = matches!(finding.kind, FindingKind::Guarantee | FindingKind::Undecided);
-        if rows.is_empty() || !is_of_row || finding.name.is_none() {
+        let is_of_row = matches!(finding.kind, FindingKind::Guarantee | FindingKind::Undecided)
+            && rows.iter().any(|row| finding.name.as_deref() == Some(&row.guarantee));
+        if !is_of_row {
             details.push(Block::line(&finding.message));
         }
     }
@@ -241,7 +242,7 @@ pub(super) fn format_details(
         look,
     );
     let cause = cause.as_ref().map_or(Styled::default(), |cause| format_cause(cause, look));
-    let findings = format_findings(checked.findings(), look);
+    let findings = format_problems(checked.findings(), &checked.guarantees, look);
     headline
         + details
         + cause

@@ -42,6 +42,23 @@ fn a_good_history_is_valid() {
 }
 
 #[test]
+fn each_recorded_reason_for_an_unknown_verdict_is_printed_once() {
+    let dir = TestDir::new();
+    let problems = ["power-loss", "discarded-outcomes"].map(|name| {
+        let value = format!(r#"{{"kind":"undecided","name":"{name}","message":"about {name}"}}"#);
+        format!(r#"{{"time":5,"process":"monitor","type":"info","f":"finding","value":{value}}}"#)
+    });
+    dir.write("run.jsonl", GOOD.to_owned() + &problems.join("\n") + "\n");
+    for guarantees in ["linearizable", "linearizable,monotonic-reads", "convergence,regular"] {
+        let check = dir.rashomon(&["check", "run.jsonl", "--guarantees", guarantees]);
+        assert_eq!(check.code(), Some(3), "{}", check.full_output());
+        for message in ["about power-loss", "about discarded-outcomes"] {
+            assert_eq!(check.stdout.matches(message).count(), 1, "{}", check.full_output());
+        }
+    }
+}
+
+#[test]
 fn a_stale_read_is_shown_and_explained() {
     let dir = TestDir::new();
     dir.write("stale.jsonl", stale());
