@@ -232,6 +232,7 @@ fn a_node_runs_from_an_archive_or_a_registry() {
     };
     list();
     // The second run must find the image in the cache.
-    drop(registry);
+    registry.signal("KILL");
+    registry.finish();
     list();
 }
