@@ -301,7 +301,7 @@ struct Image {
 impl Image {
     fn encoded(&self) -> Snapshot {
         let bytes = Cursor::new(serde_json::to_vec(&self.map.0).unwrap());
-        Snapshot { meta: self.meta.clone(), snapshot: bytes.into() }
+        Snapshot { meta: self.meta.clone(), snapshot: bytes }
     }
 }
 
