@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use rashomon_checker::consistency::MISMATCH;
 use rashomon_checker::history::{Event, EventType, Process, Value};
 use rashomon_harness::guarantees::Status;
 use rashomon_stores::catalogue::{BugSymptom, Mutant, Store};
@@ -127,6 +128,66 @@ fn overlapping_quorums_read_all_acknowledged_writes() {
         assert!(all > 300, "{store}: {all} reads");
     }
     assert!((1..=12).any(|seed| !run("eventual", seed).0.is_empty()), "r=1,w=1 misses writes");
+}
+
+/// Replays the history of a single client on a map, up to its first indeterminate operation, which
+/// ends its session. Returns the results that differ from the map's, and the number of
+/// compare-and-sets.
+fn stale_results(events: &[Event]) -> (Vec<&Event>, usize) {
+    let mut registers: BTreeMap<&Value, &Value> = BTreeMap::new();
+    let (mut stale, mut compared) = (Vec::new(), 0);
+    for event in events {
+        let (Process::Client(_), Some(key)) = (&event.process, &event.key) else { continue };
+        let register = registers.entry(key).or_insert(&Value::Nil);
+        let error = event.error.as_ref().and_then(Value::as_text);
+        let is_mismatch = error.is_some_and(|error| error.starts_with(MISMATCH));
+        let is_current = match (&*event.f, event.kind, &event.value) {
+            (_, EventType::Info, _) => break,
+            ("read", EventType::Ok, value) => value == *register,
+            ("write" | "delete", EventType::Ok, value) => {
+                *register = value;
+                true
+            }
+            ("cas", EventType::Ok, Value::List(pair)) => {
+                compared += 1;
+                std::mem::replace(register, &pair[1]) == &pair[0]
+            }
+            ("cas", EventType::Fail, Value::List(pair)) if is_mismatch => {
+                compared += 1;
+                **register != pair[0]
+            }
+            _ => true,
+        };
+        stale.extend((!is_current).then_some(event));
+    }
+    (stale, compared)
+}
+
+/// With sessions, a client that is alone cannot tell the replicas apart. That includes its
+/// compare-and-sets, whether they succeed or fail.
+#[test]
+fn a_lone_client_that_roams_sees_one_copy_with_sessions() {
+    let run = |store: &str, workload_name: &str| {
+        let settings =
+            Settings { concurrency: 1, ..eventual_settings(store, workload_name, "link") };
+        let (mut all_stale, mut all_compared) = (Vec::new(), 0);
+        for seed in 1..=seeds(60) {
+            let scenario = Scenario { roam: true, ..Scenario::generate(seed, &settings) };
+            let recorded =
+                Stores.simulate(&scenario, RecordOptions::NOTHING).expect("the run completes");
+            let (stale, compared) = stale_results(&recorded.events);
+            all_stale.extend(stale.iter().map(|event| format!("seed {seed}: {event:?}")));
+            all_compared += compared;
+        }
+        assert!(all_compared > 200, "{store}, {workload_name}: {all_compared} compare-and-sets");
+        all_stale
+    };
+    for workload_name in ["register", "delete"] {
+        for store in ["eventual:sessions", "eventual:siblings,sessions", "eventual:sessions,r=2"] {
+            assert_eq!(run(store, workload_name), [""; 0], "{store}, {workload_name}");
+        }
+        assert!(!run("eventual", workload_name).is_empty(), "{workload_name} is never stale");
+    }
 }
 
 /// Checks that two nodes have equal digests exactly when they have equal data. The convergence

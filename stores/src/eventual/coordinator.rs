@@ -6,11 +6,11 @@
 //! count, and a request without enough responses times out with an indeterminate outcome.
 //!
 //! With sessions enabled, requests carry the client's causal context: the versions that it has
-//! seen. A coordinator that lacks some of them queries the other replicas until it has them or all
-//! have responded; versions that no replica has were garbage-collected. This provides *read your
-//! writes* and *monotonic reads* (Terry et al., "Session Guarantees for Weakly Consistent
-//! Replicated Data", PDIS 1994). A context also advances the node's clock, which provides
-//! *monotonic writes* and *writes follow reads*.
+//! seen. Before a read or a compare-and-set, a coordinator that lacks some of them queries the
+//! other replicas until it has them or all have responded; versions that no replica has were
+//! garbage-collected. This provides *read your writes* and *monotonic reads* (Terry et al.,
+//! "Session Guarantees for Weakly Consistent Replicated Data", PDIS 1994). A context also advances
+//! the node's clock, which provides *monotonic writes* and *writes follow reads*.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use super::mutants::Bug;
 use super::object::Object;
 use super::{Eventual, Note, RespondedNodes};
 use crate::clock::dotted::Dotted;
-use crate::kv::{Context, Key, Op, Output};
+use crate::kv::{Command, Context, Key, Op, Output};
 use crate::replica::{Effects, NodeId, Refusal, Request, RequestId, Time};
 
 /// A client request that is waiting for responses from other replicas.
@@ -42,8 +42,8 @@ enum AwaitedQuorum {
     WriteQuorum { needs: Dotted, stored: RespondedNodes, output: Output },
     /// A read that is waiting for a read quorum. The merged result should include the updates in
     /// `needs`, which the client has already seen. `digests` holds the hash of each replica's
-    /// response.
-    ReadQuorum { needs: Dotted, digests: BTreeMap<NodeId, u64> },
+    /// response. If the read only catches up for a compare-and-set, `cas` is executed afterwards.
+    ReadQuorum { needs: Dotted, digests: BTreeMap<NodeId, u64>, cas: Option<(Op, Context)> },
 }
 
 impl Eventual {
@@ -53,7 +53,13 @@ impl Eventual {
             request => (None, request),
         };
         let result = match request {
-            Request::Read(key) => self.coordinate_read(id, key, context.as_ref(), out),
+            Request::Read(key) => self.coordinate_read(id, key, context.as_ref(), None, out),
+            Request::Write(Command { op: cas @ Op::Cas { .. }, .. })
+                if self.options.settings.sessions
+                    && context.as_ref().is_some_and(|it| !self.has_seen(cas.key(), &it.seen)) =>
+            {
+                self.coordinate_read(id, cas.key().clone(), context.as_ref(), Some(cas), out)
+            }
             Request::Write(command) => {
                 self.coordinate_write(id, &command.op, context.as_ref(), out)
             }
@@ -72,6 +78,7 @@ impl Eventual {
         request: RequestId,
         key: Key,
         context: Option<&Context>,
+        cas: Option<Op>,
         out: &mut Effects<Self>,
     ) -> Result<(), Refusal> {
         self.check_capacity(self.options.settings.reads)?;
@@ -81,6 +88,7 @@ impl Eventual {
         let wait = AwaitedQuorum::ReadQuorum {
             needs: needs.unwrap_or_default(),
             digests: BTreeMap::new(),
+            cas: cas.zip(context.cloned()),
         };
         let number = self.add_pending_request(request, key.clone(), wait);
         if !self.reply_if_quorum_reached(number, out) {
@@ -151,13 +159,13 @@ impl Eventual {
         self.next_pending
     }
 
-    /// Replies to the pending request with ID `number` if enough replicas have responded. Returns
-    /// `true` if a reply was sent.
+    /// Replies to the pending request with ID `number`, or executes its compare-and-set, if enough
+    /// replicas have responded. Returns `true` if they have.
     fn reply_if_quorum_reached(&mut self, number: u64, out: &mut Effects<Self>) -> bool {
         let Some(pending) = self.pending.get(&number) else { return false };
         let enough = match &pending.wait {
             AwaitedQuorum::WriteQuorum { stored, .. } => self.has_write_quorum(stored.len()),
-            AwaitedQuorum::ReadQuorum { needs, digests } => {
+            AwaitedQuorum::ReadQuorum { needs, digests, .. } => {
                 self.has_read_quorum(&pending.key, needs, digests.len())
             }
         };
@@ -169,6 +177,11 @@ impl Eventual {
         };
         match wait {
             AwaitedQuorum::WriteQuorum { output, .. } => out.reply(request, Ok(output)),
+            AwaitedQuorum::ReadQuorum { cas: Some((cas, context)), .. } => {
+                if let Err(refusal) = self.coordinate_write(request, &cas, Some(&context), out) {
+                    out.reply_at_once(request, Err(refusal));
+                }
+            }
             AwaitedQuorum::ReadQuorum { digests, .. } => {
                 self.reads += 1;
                 let object = self.object(&key);
@@ -193,9 +206,13 @@ impl Eventual {
     /// local state must include the updates that the client has seen (`needs`), unless every
     /// replica has responded.
     fn has_read_quorum(&self, key: &Key, needs: &Dotted, responses: usize) -> bool {
-        let covers = self.get(key).map_or(needs.is_empty(), |own| own.seen.covers(needs));
         let reads = usize::from(self.options.settings.reads);
-        responses + 1 >= reads && (covers || responses == self.others.len())
+        responses + 1 >= reads && (self.has_seen(key, needs) || responses == self.others.len())
+    }
+
+    /// Returns `true` if the local state of `key` includes the updates in `needs`.
+    fn has_seen(&self, key: &Key, needs: &Dotted) -> bool {
+        self.get(key).map_or(needs.is_empty(), |own| own.seen.covers(needs))
     }
 
     /// Performs read repair: sends the merged state to the replicas that returned a different one.
