@@ -223,11 +223,6 @@ pub fn format_problems(findings: &Findings, table: &[Row], look: &Look) -> Style
     let has_run_failed = decisive.is_some_and(|it| it.kind == FindingKind::RunFailed);
     let is_in_table =
         |finding: &Finding| table.iter().any(|row| finding.name.as_deref() == Some(&row.guarantee));
-    // Each node may have the same problem, with the same advice.
-    let is_repeated = |finding: &Finding| {
-        let mut earlier = findings.iter().take_while(|other| *other != finding);
-        finding.name.is_some() && earlier.any(|other| !other.waived && other.name == finding.name)
-    };
     let is_listed = |finding: &&Finding| match finding.kind {
         _ if Some(*finding) == decisive => false,
         FindingKind::Invariant if finding.waived => true,
@@ -235,7 +230,6 @@ pub fn format_problems(findings: &Findings, table: &[Row], look: &Look) -> Style
         // Findings of these kinds already appear in the table of guarantees or in the diagnosis.
         FindingKind::Guarantee | FindingKind::Invariant => false,
         FindingKind::Undecided if finding.waived || is_in_table(finding) => false,
-        FindingKind::Undecided if is_repeated(finding) => false,
         FindingKind::RunFailed => true,
         // Once there is a violation, findings that would only make the verdict UNKNOWN are
         // irrelevant.

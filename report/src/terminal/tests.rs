@@ -231,8 +231,9 @@ fn an_undecided_guarantee_hides_no_other_reason_for_an_unknown_verdict() {
         for row in results.guarantees.iter_mut().filter(|row| row.given) {
             row.verdict = guarantees::Status::Unknown;
         }
-        let repetition = name.map(|_| "the same happened at another node");
-        for message in ["results were discarded"].into_iter().chain(repetition) {
+        // Problems with one name can have different causes.
+        let messages = ["results were discarded", "a body is unreadable"];
+        for message in messages {
             let mut problem = Finding::new(FindingKind::Undecided, message);
             problem.name = name.map(str::to_owned);
             results.add_finding(problem);
@@ -240,6 +241,6 @@ fn an_undecided_guarantee_hides_no_other_reason_for_an_unknown_verdict() {
         let text = render(&results, &colourless_look(None, Detail::Normal));
         let others: Vec<&str> = text.lines().filter(|line| line.starts_with("also ")).collect();
         assert!(text.starts_with("UNKNOWN "), "{text}");
-        assert_eq!(others, ["also       results were discarded"], "{text}");
+        assert_eq!(others, messages.map(|message| format!("also       {message}")), "{text}");
     }
 }
