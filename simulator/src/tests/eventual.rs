@@ -186,7 +186,8 @@ fn a_lone_client_that_roams_sees_one_copy_with_sessions() {
         for store in ["eventual:sessions", "eventual:siblings,sessions", "eventual:sessions,r=2"] {
             assert_eq!(run(store, workload_name), [""; 0], "{store}, {workload_name}");
         }
-        assert!(!run("eventual", workload_name).is_empty(), "{workload_name} is never stale");
+        let is_cas = |stale: &String| stale.contains(r#"f: "cas""#);
+        assert!(run("eventual", workload_name).iter().any(is_cas), "no stale {workload_name}");
     }
 }
 

@@ -6,11 +6,11 @@
 //! count, and a request without enough responses times out with an indeterminate outcome.
 //!
 //! With sessions enabled, requests carry the client's causal context: the versions that it has
-//! seen. Before a read or a compare-and-set, a coordinator that lacks some of them queries the
-//! other replicas until it has them or all have responded; versions that no replica has were
-//! garbage-collected. This provides *read your writes* and *monotonic reads* (Terry et al.,
-//! "Session Guarantees for Weakly Consistent Replicated Data", PDIS 1994). A context also advances
-//! the node's clock, which provides *monotonic writes* and *writes follow reads*.
+//! seen. If the request depends on them, a coordinator that lacks some queries the other replicas
+//! until it has them or all have responded; versions that no replica has were garbage-collected.
+//! This provides *read your writes* and *monotonic reads* (Terry et al., "Session Guarantees for
+//! Weakly Consistent Replicated Data", PDIS 1994). A context also advances the node's clock, which
+//! provides *monotonic writes* and *writes follow reads* for registers.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use super::commands::CommandResult;
 use super::message::Body;
 use super::mutants::Bug;
 use super::object::Object;
-use super::{Eventual, Note, RespondedNodes};
+use super::{Conflicts, Eventual, Note, RespondedNodes};
 use crate::clock::dotted::Dotted;
 use crate::kv::{Command, Context, Key, Op, Output};
 use crate::replica::{Effects, NodeId, Refusal, Request, RequestId, Time};
@@ -42,8 +42,8 @@ enum AwaitedQuorum {
     WriteQuorum { needs: Dotted, stored: RespondedNodes, output: Output },
     /// A read that is waiting for a read quorum. The merged result should include the updates in
     /// `needs`, which the client has already seen. `digests` holds the hash of each replica's
-    /// response. If the read only catches up for a compare-and-set, `cas` is executed afterwards.
-    ReadQuorum { needs: Dotted, digests: BTreeMap<NodeId, u64>, cas: Option<(Op, Context)> },
+    /// response. If the read only catches up for a `write`, that is executed afterwards.
+    ReadQuorum { needs: Dotted, digests: BTreeMap<NodeId, u64>, write: Option<(Op, Context)> },
 }
 
 impl Eventual {
@@ -54,14 +54,11 @@ impl Eventual {
         };
         let result = match request {
             Request::Read(key) => self.coordinate_read(id, key, context.as_ref(), None, out),
-            Request::Write(Command { op: cas @ Op::Cas { .. }, .. })
-                if self.options.settings.sessions
-                    && context.as_ref().is_some_and(|it| !self.has_seen(cas.key(), &it.seen)) =>
-            {
-                self.coordinate_read(id, cas.key().clone(), context.as_ref(), Some(cas), out)
+            Request::Write(Command { op, .. }) if self.must_catch_up(&op, context.as_ref()) => {
+                self.coordinate_read(id, op.key().clone(), context.as_ref(), Some(op), out)
             }
             Request::Write(command) => {
-                self.coordinate_write(id, &command.op, context.as_ref(), out)
+                self.coordinate_write(id, &command.op, context.as_ref(), self.now, out)
             }
             Request::Transaction(_) => Err(Refusal::no_transactions()),
             Request::Admin(_) | Request::Causal { .. } => {
@@ -73,12 +70,25 @@ impl Eventual {
         }
     }
 
+    /// Returns `true` if `op` depends on versions that its client has seen and this node has not.
+    fn must_catch_up(&self, op: &Op, context: Option<&Context>) -> bool {
+        let settings = self.options.settings;
+        let depends_on_versions = match op {
+            Op::Cas { .. } => true,
+            // The context of a compare-and-set does not name the siblings that it has replaced.
+            Op::Put { .. } | Op::Delete { .. } => settings.conflicts == Conflicts::Siblings,
+            Op::Append { .. } | Op::Add { .. } | Op::Increment { .. } => false,
+        };
+        let is_behind = |context: &Context| !self.has_seen(op.key(), &context.seen);
+        settings.sessions && depends_on_versions && context.is_some_and(is_behind)
+    }
+
     fn coordinate_read(
         &mut self,
         request: RequestId,
         key: Key,
         context: Option<&Context>,
-        cas: Option<Op>,
+        write: Option<Op>,
         out: &mut Effects<Self>,
     ) -> Result<(), Refusal> {
         self.check_capacity(self.options.settings.reads)?;
@@ -88,9 +98,9 @@ impl Eventual {
         let wait = AwaitedQuorum::ReadQuorum {
             needs: needs.unwrap_or_default(),
             digests: BTreeMap::new(),
-            cas: cas.zip(context.cloned()),
+            write: write.zip(context.cloned()),
         };
-        let number = self.add_pending_request(request, key.clone(), wait);
+        let number = self.add_pending_request(request, key.clone(), self.now, wait);
         if !self.reply_if_quorum_reached(number, out) {
             self.broadcast(&Body::Fetch { key, read: number }, out);
         }
@@ -102,6 +112,7 @@ impl Eventual {
         request: RequestId,
         op: &Op,
         context: Option<&Context>,
+        arrived_at: Time,
         out: &mut Effects<Self>,
     ) -> Result<(), Refusal> {
         self.check_capacity(self.options.settings.writes)?;
@@ -131,7 +142,7 @@ impl Eventual {
             stored: RespondedNodes::new(),
             output,
         };
-        let number = self.add_pending_request(request, key.clone(), wait);
+        let number = self.add_pending_request(request, key.clone(), arrived_at, wait);
         self.reply_if_quorum_reached(number, out);
         self.replicate_to_peers(key, &object, out);
         Ok(())
@@ -151,16 +162,21 @@ impl Eventual {
     }
 
     /// Adds a request to the pending requests, and returns the ID assigned to it.
-    fn add_pending_request(&mut self, request: RequestId, key: Key, wait: AwaitedQuorum) -> u64 {
+    fn add_pending_request(
+        &mut self,
+        request: RequestId,
+        key: Key,
+        arrived_at: Time,
+        wait: AwaitedQuorum,
+    ) -> u64 {
         self.next_pending = self.next_pending.wrapping_add(1);
-        let pending =
-            PendingRequest { request, key, arrived_at: self.now, sent_at: self.now, wait };
+        let pending = PendingRequest { request, key, arrived_at, sent_at: self.now, wait };
         self.pending.insert(self.next_pending, pending);
         self.next_pending
     }
 
-    /// Replies to the pending request with ID `number`, or executes its compare-and-set, if enough
-    /// replicas have responded. Returns `true` if they have.
+    /// Replies to the pending request with ID `number`, or executes the write that it delays, if
+    /// enough replicas have responded. Returns `true` if they have.
     fn reply_if_quorum_reached(&mut self, number: u64, out: &mut Effects<Self>) -> bool {
         let Some(pending) = self.pending.get(&number) else { return false };
         let enough = match &pending.wait {
@@ -172,13 +188,16 @@ impl Eventual {
         if !enough {
             return false;
         }
-        let Some(PendingRequest { request, key, wait, .. }) = self.pending.remove(&number) else {
+        let Some(PendingRequest { request, key, arrived_at, wait, .. }) =
+            self.pending.remove(&number)
+        else {
             return false;
         };
         match wait {
             AwaitedQuorum::WriteQuorum { output, .. } => out.reply(request, Ok(output)),
-            AwaitedQuorum::ReadQuorum { cas: Some((cas, context)), .. } => {
-                if let Err(refusal) = self.coordinate_write(request, &cas, Some(&context), out) {
+            AwaitedQuorum::ReadQuorum { write: Some((op, context)), .. } => {
+                let result = self.coordinate_write(request, &op, Some(&context), arrived_at, out);
+                if let Err(refusal) = result {
                     out.reply_at_once(request, Err(refusal));
                 }
             }

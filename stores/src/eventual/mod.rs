@@ -45,6 +45,8 @@ pub mod message;
 pub mod mutants;
 pub mod object;
 pub mod settings;
+#[cfg(test)]
+mod tests;
 mod tombstones;
 
 use std::collections::{BTreeMap, BTreeSet};
