@@ -240,7 +240,12 @@ pub fn format_problems(findings: &Findings, table: &[Row], look: &Look) -> Style
         FindingKind::AlwaysFailed | FindingKind::NotExercised => look.detail == Detail::Verbose,
         _ => true,
     };
-    let others: Vec<&Finding> = findings.iter().filter(is_listed).collect();
+    let mut others: Vec<&Finding> = findings.iter().filter(is_listed).collect();
+    // Each node may have the same problem. Its repetitions come last, so that they hide no other.
+    others.sort_by_key(|&finding| {
+        let mut earlier = findings.iter().take_while(|other| *other != finding);
+        finding.name.is_some() && earlier.any(|other| !other.waived && other.name == finding.name)
+    });
     let mut text = decisive.map_or(Styled::default(), &mut details);
     for finding in others.iter().take(MAX_LISTED) {
         let label = if finding.waived { "waived" } else { "also" };

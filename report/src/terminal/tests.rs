@@ -244,3 +244,19 @@ fn an_undecided_guarantee_hides_no_other_reason_for_an_unknown_verdict() {
         assert_eq!(others, messages.map(|message| format!("also       {message}")), "{text}");
     }
 }
+
+#[test]
+fn a_problem_of_many_nodes_leaves_room_for_the_other_problems() {
+    let problems = (1..=9).map(|node| ("power-loss", format!("n{node} kept its power")));
+    let mut findings = Findings::default();
+    for (name, message) in problems.chain([("discarded-outcomes", "results were lost".into())]) {
+        let mut problem = Finding::new(FindingKind::Undecided, message);
+        problem.name = Some(name.to_owned());
+        findings.add(problem);
+    }
+    let text = format_findings(&findings, &colourless_look(None, Detail::Normal)).into_ansi();
+    let mut others = text.lines().filter_map(|line| line.strip_prefix("also       "));
+    assert_eq!(others.next(), Some("results were lost"), "{text}");
+    assert_eq!(others.next(), Some("n2 kept its power"), "{text}");
+    assert_eq!(others.next_back(), Some("4 more problems"), "{text}");
+}
