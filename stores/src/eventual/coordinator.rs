@@ -42,7 +42,7 @@ enum AwaitedQuorum {
     WriteQuorum { needs: Dotted, stored: RespondedNodes, output: Output },
     /// A read that is waiting for a read quorum. The merged result should include the updates in
     /// `needs`, which the client has already seen. `digests` holds the hash of each replica's
-    /// response. If the read only catches up for a `write`, that is executed afterwards.
+    /// response. If `write` is set, the read only catches up, and the write is executed afterwards.
     ReadQuorum { needs: Dotted, digests: BTreeMap<NodeId, u64>, write: Option<(Op, Context)> },
 }
 
