@@ -20,15 +20,15 @@
 //! counterexample, a short schedule of faults, and the nodes' `tracing` events:
 //!
 //! ```text
-//!   2.501s n1 INFO store: started with 0 keys
-//!   2.502s n2 INFO store: started with 0 keys
-//!   2.503s n3 INFO store: started with 0 keys
+//!   0.370s n3 INFO store: started with 0 keys
+//!   0.376s n1 INFO store: started with 0 keys
+//!   0.377s n2 INFO store: started with 0 keys
 //! …
-//! quorum: lost writes after kill
+//! quorum: stale read (linearizable)
 //! …
-//! schedule   then kill random 1
+//! schedule   then kill others for 68ms
 //!            then wait 100ms±100ms
-//!            then repeat 31 times
+//!            then repeat 21 times
 //! ```
 //!
 //! A node that is killed forgets its values. Once they are on its disk, the test passes:
