@@ -244,7 +244,8 @@ pub fn format_problems(findings: &Findings, table: &[Row], look: &Look) -> Style
     // Each node may have the same problem. Its repetitions come last, so that they hide no other.
     others.sort_by_key(|&finding| {
         let mut earlier = findings.iter().take_while(|other| *other != finding);
-        finding.name.is_some() && earlier.any(|other| !other.waived && other.name == finding.name)
+        let problem = (finding.kind, &finding.name, finding.waived);
+        earlier.any(|other| (other.kind, &other.name, other.waived) == problem)
     });
     let mut text = decisive.map_or(Styled::default(), &mut details);
     for finding in others.iter().take(MAX_LISTED) {

@@ -247,16 +247,27 @@ fn an_undecided_guarantee_hides_no_other_reason_for_an_unknown_verdict() {
 
 #[test]
 fn a_problem_of_many_nodes_leaves_room_for_the_other_problems() {
-    let problems = (1..=9).map(|node| ("power-loss", format!("n{node} kept its power")));
-    let mut findings = Findings::default();
-    for (name, message) in problems.chain([("discarded-outcomes", "results were lost".into())]) {
-        let mut problem = Finding::new(FindingKind::Undecided, message);
-        problem.name = Some(name.to_owned());
-        findings.add(problem);
+    use FindingKind::{Crash, RunFailed, Undecided};
+    let cases = [
+        (Undecided, Some("power-loss"), false, Undecided),
+        (Crash, None, false, RunFailed),
+        (Crash, None, true, RunFailed),
+    ];
+    for (kind, name, is_waived, other_kind) in cases {
+        let of_node = |node| {
+            let mut problem = Finding::new(kind, format!("n{node} has a problem"));
+            (problem.name, problem.waived) = (name.map(str::to_owned), is_waived);
+            problem
+        };
+        let others = ["first", "second"].map(|name| {
+            let mut problem = Finding::new(other_kind, format!("the {name} other problem"));
+            problem.name = Some(name.to_owned());
+            problem
+        });
+        let findings = (1..=9).map(of_node).chain(others).collect();
+        let text = format_findings(&findings, &colourless_look(None, Detail::Normal)).into_ansi();
+        for expected in ["the second other problem", "n2 has a problem", "5 more problems"] {
+            assert!(text.contains(expected), "{kind:?} lacks {expected}: {text}");
+        }
     }
-    let text = format_findings(&findings, &colourless_look(None, Detail::Normal)).into_ansi();
-    let mut others = text.lines().filter_map(|line| line.strip_prefix("also       "));
-    assert_eq!(others.next(), Some("results were lost"), "{text}");
-    assert_eq!(others.next(), Some("n2 kept its power"), "{text}");
-    assert_eq!(others.next_back(), Some("4 more problems"), "{text}");
 }
