@@ -84,10 +84,10 @@ fn kind_entry(kind: &Kind, identified: Option<&Identified>, place: &Path) -> Ent
     }
     facts.push(Fact::report(run.as_deref(), &|run| report_path(place, run)));
     let other_symptom = short.and_then(|short| short.other_symptom.as_ref());
-    let title = match identified.filter(|_| other_symptom.is_none()) {
-        Some(found) => found.title.clone(),
-        None => other_symptom.unwrap_or(signature).to_string(),
-    };
+    let mut title = identified.map_or_else(|| signature.to_string(), |found| found.title.clone());
+    if let Some(symptom) = other_symptom {
+        title += &format!(", minimised to {symptom}");
+    }
     let drawn = other_symptom.or(short.map(|short| &short.result.violation)).unwrap_or(signature);
     let mut frequency = format_frequency(kind);
     if let Some(found) =

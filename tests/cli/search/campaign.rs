@@ -4,6 +4,8 @@ use std::fs;
 use std::thread;
 use std::time::Duration;
 
+use rashomon_campaign::runner::Stored;
+use rashomon_harness::campaign::{Loaded, Shard};
 use serde_json::Value;
 
 use crate::support::{CommandOutput, TestDir};
@@ -167,6 +169,28 @@ fn a_cluster_that_fails_to_start_is_an_infrastructure_error() {
     let log = fs::read_to_string(dir.path().join("broken/runs.jsonl")).expect("a log");
     let record: Value = serde_json::from_str(log.trim()).expect("a record");
     assert_eq!((&record["ending"], &record["tries"]), (&"infrastructure".into(), &2.into()));
+}
+
+/// Otherwise two kinds could have the same heading, which names no entry of `known-issues.toml`.
+#[test]
+#[ignore = "gate"]
+fn a_kind_keeps_its_title_if_its_minimised_run_has_another_symptom() {
+    let dir = TestDir::new();
+    let short = ["campaign", "--sim", "--bug=stale-read", "--seeds=1..4", "--time-limit=4s"];
+    let run = dir.rashomon(&[&short[..], &["--store=raft", "--rate=50", "--out=out"]].concat());
+    assert_eq!(run.code(), Some(1), "{}", run.full_output());
+    let directories = [dir.path().join("out")];
+    let loaded = Loaded::read(&directories[0]).unwrap();
+    let (stored, summary) = Stored::read(loaded, &directories, Default::default()).unwrap();
+    let mut triaged = stored.triage(summary, Shard::WHOLE);
+
+    let short = triaged.findings[0].minimised_run.as_mut().expect("the example is minimised");
+    let mut other = short.result.violation.clone();
+    other.cause = "lost-write".into();
+    let ending = format!(", minimised to {other}, in ");
+    short.other_symptom = Some(other);
+    let text = rashomon_report::campaign::triaged_text(&triaged, "out");
+    assert!(text.contains(&format!(": {}{ending}", triaged.findings[0].title)), "{text}");
 }
 
 #[test]
