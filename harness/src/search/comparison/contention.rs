@@ -24,7 +24,7 @@ const LENGTH: Duration = Duration::from_secs(7);
 /// The factors by which the rate and the number of clients exceed those of the measured run.
 const RATE_FACTOR: f64 = 5.0;
 const CLIENT_FACTOR: u16 = 2;
-/// Maximum number of operations per second, and of clients.
+/// Maximum number of operations per second, and of clients, apart from [`message_passing`].
 const RATE_MAX: f64 = 2_000.0;
 const CLIENTS_MAX: u16 = 100;
 /// Number of keys in use. Each second has new ones.
@@ -37,6 +37,10 @@ const WRITE_SHARE: f64 = 0.03;
 const CAS_SHARE: f64 = 0.25;
 /// A compare-and-set expects one of this many latest writes, which a lagging replica may still have.
 const EXPECTED_WRITES: usize = 3;
+/// The time between two operations of [`message_passing`]. All five fit into the lag of a replica.
+const MESSAGE_STEP: Duration = Duration::from_millis(8);
+/// The pairs of keys that [`message_passing`] uses in turn. Replicas catch up between two uses.
+const MESSAGE_PAIRS: usize = 10;
 
 /// The guarantees that depend on the order of one client's operations.
 const SESSION_GUARANTEES: [Guarantee; 10] = [
@@ -75,7 +79,7 @@ impl SharedPlan {
         Plan {
             expected: measured.expected || guarantees != measured.guarantees,
             guarantees,
-            concurrency: clients,
+            concurrency: clients + 2,
             rate,
             time_limit_s: (WARM_UP + length).as_secs_f64(),
             roam: true,
@@ -105,8 +109,8 @@ fn slow_links(nodes: u16, length: Duration) -> Option<Schedule> {
     Some(steps.parse().expect("the schedule is well-formed"))
 }
 
-/// Generates the operations. The script has no pool, so a busy client skips its operation, and its
-/// session goes on.
+/// Generates the operations of `clients` clients, and of two more for [`message_passing`]. The script
+/// has no pool, so a busy client skips its operation, and its session goes on.
 fn operations((clients, rate): (u16, f64), length: Duration, seed: u64) -> Script {
     let rng = &mut stream(seed, Stream::Operations);
     let mut slots = Vec::from_iter((0..clients).map(|_| rng.random_range(0..KEYS)));
@@ -133,5 +137,30 @@ fn operations((clients, rate): (u16, f64), length: Duration, seed: u64) -> Scrip
         };
         operations.push(Planned { at: WARM_UP + at, client, operation });
     }
+    let messages = message_passing([clients, clients + 1], written.len());
+    operations.extend(messages.take_while(|planned| planned.at < WARM_UP + length));
     Script::new(operations)
+}
+
+/// Repeats the litmus test *message passing*, on the keys from `first_key` up: `writer` writes data
+/// and then a flag, and `reader` reads them in the opposite order.
+///
+/// Random operations rarely do that, so a store that keeps a session for each key would look causal.
+/// The reader also sends a compare-and-set, which may check fewer replicas than a read.
+fn message_passing([writer, reader]: [u16; 2], first_key: usize) -> impl Iterator<Item = Planned> {
+    let steps = (0..).flat_map(move |round: usize| {
+        let data_key = first_key + round % MESSAGE_PAIRS * 2;
+        let [data, flag] = [data_key, data_key + 1].map(|key| Value::text(format!("x{key}")));
+        let [previous, value] = [round, round + MESSAGE_PAIRS].map(|round| 2 * round as i64);
+        let swap = Value::list([previous.into(), (value + 1).into()]);
+        [
+            (writer, Operation::new("write", data.clone(), value)),
+            (writer, Operation::new("write", flag.clone(), value)),
+            (reader, Operation::read("read", flag)),
+            (reader, Operation::new("cas", data.clone(), swap)),
+            (reader, Operation::read("read", data)),
+        ]
+    });
+    let times = (0..).map(|step| WARM_UP + MESSAGE_STEP * step);
+    times.zip(steps).map(|(at, (client, operation))| Planned { at, client, operation })
 }
