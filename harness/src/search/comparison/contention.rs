@@ -27,7 +27,7 @@ const CLIENT_FACTOR: u16 = 2;
 /// Maximum number of operations per second, and of clients, apart from [`message_passing`].
 const RATE_MAX: f64 = 2_000.0;
 const CLIENTS_MAX: u16 = 100;
-/// Number of keys in use. Each second has new ones.
+/// Number of keys that the random operations use. Each second has new ones.
 const KEYS: usize = 6;
 /// The probability that a client's next operation has another key. Anomalies within a session need
 /// operations on one key, and causal anomalies need operations on several.
@@ -37,8 +37,10 @@ const WRITE_SHARE: f64 = 0.03;
 const CAS_SHARE: f64 = 0.25;
 /// A compare-and-set expects one of this many latest writes, which a lagging replica may still have.
 const EXPECTED_WRITES: usize = 3;
-/// The time between two operations of [`message_passing`]. All five fit into the lag of a replica.
-const MESSAGE_STEP: Duration = Duration::from_millis(8);
+/// Number of clients of [`message_passing`].
+const MESSAGE_CLIENTS: u16 = 4;
+/// The time between two operations of such a client. A round takes less time than a replica lags.
+const MESSAGE_STEP: Duration = Duration::from_millis(20);
 /// The pairs of keys that [`message_passing`] uses in turn. Replicas catch up between two uses.
 const MESSAGE_PAIRS: usize = 10;
 
@@ -79,8 +81,8 @@ impl SharedPlan {
         Plan {
             expected: measured.expected || guarantees != measured.guarantees,
             guarantees,
-            concurrency: clients + 2,
-            rate,
+            concurrency: clients + MESSAGE_CLIENTS,
+            rate: rate + f64::from(MESSAGE_CLIENTS) / MESSAGE_STEP.as_secs_f64(),
             time_limit_s: (WARM_UP + length).as_secs_f64(),
             roam: true,
             client_links: false,
@@ -109,8 +111,8 @@ fn slow_links(nodes: u16, length: Duration) -> Option<Schedule> {
     Some(steps.parse().expect("the schedule is well-formed"))
 }
 
-/// Generates the operations of `clients` clients, and of two more for [`message_passing`]. The script
-/// has no pool, so a busy client skips its operation, and its session goes on.
+/// Generates random operations for `clients` clients, and adds [`message_passing`]. The script has no
+/// pool, so a busy client skips its operation, and its session goes on.
 fn operations((clients, rate): (u16, f64), length: Duration, seed: u64) -> Script {
     let rng = &mut stream(seed, Stream::Operations);
     let mut slots = Vec::from_iter((0..clients).map(|_| rng.random_range(0..KEYS)));
@@ -137,30 +139,41 @@ fn operations((clients, rate): (u16, f64), length: Duration, seed: u64) -> Scrip
         };
         operations.push(Planned { at: WARM_UP + at, client, operation });
     }
-    let messages = message_passing([clients, clients + 1], written.len());
+    let messages = (0..).flat_map(|round| message_passing(round, clients, written.len()));
     operations.extend(messages.take_while(|planned| planned.at < WARM_UP + length));
     Script::new(operations)
 }
 
-/// Repeats the litmus test *message passing*, on the keys from `first_key` up: `writer` writes data
-/// and then a flag, and `reader` reads them in the opposite order.
+/// Returns one round of the litmus test *message passing*: a client writes data and then a flag, and
+/// the others read them in the opposite order.
 ///
 /// Random operations rarely do that, so a store that keeps a session for each key would look causal.
-/// The reader also sends a compare-and-set, which may check fewer replicas than a read.
-fn message_passing([writer, reader]: [u16; 2], first_key: usize) -> impl Iterator<Item = Planned> {
-    let steps = (0..).flat_map(move |round: usize| {
-        let data_key = first_key + round % MESSAGE_PAIRS * 2;
-        let [data, flag] = [data_key, data_key + 1].map(|key| Value::text(format!("x{key}")));
-        let [previous, value] = [round, round + MESSAGE_PAIRS].map(|round| 2 * round as i64);
-        let swap = Value::list([previous.into(), (value + 1).into()]);
-        [
-            (writer, Operation::new("write", data.clone(), value)),
-            (writer, Operation::new("write", flag.clone(), value)),
-            (reader, Operation::read("read", flag)),
-            (reader, Operation::new("cas", data.clone(), swap)),
-            (reader, Operation::read("read", data)),
-        ]
-    });
-    let times = (0..).map(|step| WARM_UP + MESSAGE_STEP * step);
-    times.zip(steps).map(|(at, (client, operation))| Planned { at, client, operation })
+/// Most readers use a compare-and-set, which finds a stale replica even if quorums overlap.
+fn message_passing(round: usize, writer: u16, first_key: usize) -> Vec<Planned> {
+    let data_key = first_key + round % MESSAGE_PAIRS * 2;
+    let [data, flag] = [data_key, data_key + 1].map(|key| Value::text(format!("x{key}")));
+    // Each client has its own value in each round. None is 0, which a store may take for a missing key.
+    let value_in = |round: usize| (round as i64 + 1) * i64::from(MESSAGE_CLIENTS);
+    let (previous, value) = (value_in(round), value_in(round + MESSAGE_PAIRS));
+    // The writer begins the next round while the others read.
+    let start = WARM_UP + MESSAGE_STEP * 2 * round as u32;
+    let planned = |step: u32, client: u16, operation: Operation| Planned {
+        at: start + MESSAGE_STEP * step,
+        client,
+        operation,
+    };
+    let mut operations = vec![
+        planned(0, writer, Operation::new("write", data.clone(), value)),
+        planned(1, writer, Operation::new("write", flag.clone(), value)),
+    ];
+    for reader in 1..MESSAGE_CLIENTS {
+        let swap = Value::list([previous.into(), (value + i64::from(reader)).into()]);
+        let read_data = match reader {
+            1 => Operation::read("read", data.clone()),
+            _ => Operation::new("cas", data.clone(), swap),
+        };
+        operations.push(planned(2, writer + reader, Operation::read("read", flag.clone())));
+        operations.push(planned(3, writer + reader, read_data));
+    }
+    operations
 }
