@@ -1,8 +1,9 @@
 //! End-to-end tests of `rashomon sim`.
 
 use std::fs;
+use std::process::Command;
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
@@ -159,19 +160,22 @@ fn an_interrupted_search_prints_partial_results() {
 
 #[test]
 fn an_interrupted_zoo_prints_partial_results() {
-    let run =
-        TestDir::new().start(&["zoo", "--bug", "stale-read,vote-forgotten", "--time-limit", "10m"]);
-    while !has_sigint_handler(run.id()) {
+    // The second bug takes over a thousand seeds, and the control never ends.
+    let script = r#"exec "$0" zoo --bug stale-read,vote-forgotten,terms-in-tens --time-limit 10m \
+        --control-seeds 1000000000 2>progress"#;
+    let dir = TestDir::new();
+    let run = dir.spawn(Command::new("sh").args(["-c", script, env!("CARGO_BIN_EXE_rashomon")]));
+    let progress = || fs::read_to_string(dir.path().join("progress")).unwrap_or_default();
+    let deadline = Instant::now() + Duration::from_secs(120);
+    while !progress().contains("stale-read: caught") && Instant::now() < deadline {
         thread::sleep(Duration::from_millis(20));
     }
-    // Interrupt the search midway: `stale-read` is found in about a second, whereas
-    // `vote-forgotten` is almost never found within four.
-    thread::sleep(Duration::from_secs(4));
     run.signal("INT");
     let run = run.finish();
     assert_eq!(run.code(), Some(130), "{}", run.full_output());
     assert!(run.stdout.contains("stale-read"), "{}", run.full_output());
     assert!(!run.stdout.contains("escaped"), "{}", run.full_output());
+    assert!(!run.stdout.contains("terms-in-tens"), "{}", run.full_output());
 }
 
 /// Returns `true` once `process` has a SIGINT handler. Without `/proc`, waits two seconds and
