@@ -172,10 +172,12 @@ fn an_interrupted_zoo_prints_partial_results() {
     }
     run.signal("INT");
     let run = run.finish();
-    assert_eq!(run.code(), Some(130), "{}", run.full_output());
-    assert!(run.stdout.contains("stale-read"), "{}", run.full_output());
-    assert!(!run.stdout.contains("escaped"), "{}", run.full_output());
-    assert!(!run.stdout.contains("terms-in-tens"), "{}", run.full_output());
+    let output = format!("{}\n{}", run.full_output(), progress());
+    assert!(progress().contains("stale-read: caught"), "{output}");
+    assert_eq!(run.code(), Some(130), "{output}");
+    assert!(run.stdout.contains("stale-read"), "{output}");
+    assert!(!run.stdout.contains("ESCAPED"), "{output}");
+    assert!(!run.stdout.contains("terms-in-tens"), "{output}");
 }
 
 /// Returns `true` once `process` has a SIGINT handler. Without `/proc`, waits two seconds and
