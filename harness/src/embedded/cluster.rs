@@ -35,6 +35,8 @@ use crate::client::{ClusterHandle, Endpoint};
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(120);
 /// Virtual time allowed for a node to start again.
 const RESTART_TIMEOUT: Duration = Duration::from_secs(60);
+/// Time allowed for the tasks of a node to yield to a pause.
+const PAUSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The address of a node that has no socket.
 const NO_ADDRESS: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 
@@ -216,6 +218,19 @@ impl<E: Embedded> EmbeddedCluster<E> {
         }
     }
 
+    /// Pauses those of `nodes` that are up. Returns whether all their tasks have stopped in time.
+    async fn pause(&self, nodes: &BTreeSet<Node>) -> bool {
+        let pause = |node| lock(&self.nodes.processes).get(node)?.runtime.pause();
+        let pauses: Vec<_> = nodes.iter().filter_map(pause).collect();
+        let deadline = tokio::time::Instant::now() + PAUSE_TIMEOUT;
+        let mut have_stopped = true;
+        for mut is_blocked in pauses {
+            let blocking = is_blocked.wait_for(|is_blocked| *is_blocked);
+            have_stopped &= matches!(tokio::time::timeout_at(deadline, blocking).await, Ok(Ok(_)));
+        }
+        have_stopped
+    }
+
     /// Makes `nodes` unreachable, and returns the processes of those that were up.
     fn take_down(&self, nodes: &BTreeSet<Node>) -> Vec<Process<E>> {
         let remove = |node| lock(&self.nodes.processes).remove(node);
@@ -287,11 +302,13 @@ impl<E: Embedded> EmbeddedCluster<E> {
                 self.start(nodes).await?;
             }
             Action::Node(NodeFault::Pause, nodes) => {
-                applied.took_effect = is_any_up(nodes);
-                lock(processes)
-                    .iter()
-                    .filter(|(node, _)| nodes.contains(node))
-                    .for_each(|(_, process)| process.runtime.pause());
+                if self.pause(nodes).await {
+                    applied.took_effect = is_any_up(nodes);
+                } else {
+                    let seconds = PAUSE_TIMEOUT.as_secs();
+                    applied.observed =
+                        format!("a task has not yielded to the pause in {seconds} s");
+                }
             }
             Action::Cure(Part::Process) => lock(processes)
                 .iter()

@@ -234,7 +234,8 @@ impl<E: Embedded> System for InProcess<E> {
     }
 
     fn properties(&self) -> Properties {
-        Properties::default().surviving_minority(E::SURVIVES_MINORITY)
+        Properties { has_partial_pauses: true, ..Properties::default() }
+            .surviving_minority(E::SURVIVES_MINORITY)
     }
 
     fn election_time(&self) -> Duration {

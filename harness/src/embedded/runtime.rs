@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, mpsc};
 
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
+use tokio::sync::watch;
 
 use super::context::NodeContext;
 use super::lock;
@@ -20,11 +21,17 @@ pub(super) struct NodeRuntime {
     pub(super) context: Arc<NodeContext>,
     /// The messages that have arrived. One task receives them, because tasks start in no fixed order.
     pub(super) inbox: UnboundedSender<Message>,
-    /// Set while the node is paused. In real time, the only worker thread blocks until this sender
-    /// is dropped.
-    pause: Mutex<Option<mpsc::Sender<()>>>,
+    /// Set while the node is paused.
+    pause: Mutex<Option<Pause>>,
     /// Set if time is virtual.
     pub(super) turns: Option<Arc<Turns>>,
+}
+
+/// A pause in progress. In real time, the only worker thread blocks until this is dropped.
+#[derive(Debug)]
+struct Pause {
+    _resume: mpsc::Sender<()>,
+    is_blocked: watch::Receiver<bool>,
 }
 
 impl NodeRuntime {
@@ -53,12 +60,23 @@ impl NodeRuntime {
         self.runtime.as_ref().expect("the runtime is only taken at shutdown")
     }
 
-    pub(super) fn pause(&self) {
-        let (pause, resumed) = mpsc::channel();
-        if self.turns.is_none() {
-            self.tokio().spawn(async move { resumed.recv() });
-        }
-        *lock(&self.pause) = Some(pause);
+    /// Pauses the node, unless it is paused already. In real time, its worker thread may first run other
+    /// tasks, and the result becomes `true` once that thread is blocked. Returns `None` in virtual time.
+    pub(super) fn pause(&self) -> Option<watch::Receiver<bool>> {
+        let is_real = self.turns.is_none();
+        let mut pause = lock(&self.pause);
+        let pause = pause.get_or_insert_with(|| {
+            let (resume, resumed) = mpsc::channel();
+            let (blocked, is_blocked) = watch::channel(false);
+            if is_real {
+                self.tokio().spawn(async move {
+                    blocked.send_replace(true);
+                    resumed.recv()
+                });
+            }
+            Pause { _resume: resume, is_blocked }
+        });
+        is_real.then(|| pause.is_blocked.clone())
     }
 
     pub(super) fn resume(&self) {

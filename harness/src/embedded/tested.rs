@@ -143,6 +143,7 @@ impl<E: Embedded> System for TestedStore<E> {
     fn properties(&self) -> Properties {
         let mut properties =
             self.settings.properties.clone().surviving_minority(E::SURVIVES_MINORITY);
+        properties.has_partial_pauses = !self.has_virtual_time();
         if self.has_virtual_time() {
             properties.virtual_time = Some(Arc::new(Self::new(self.settings.clone())));
         }

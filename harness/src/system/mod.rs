@@ -357,6 +357,8 @@ pub struct Properties {
     pub is_builtin: bool,
     /// Whether the nodes share `localhost`, so that they must run on loopback addresses.
     pub shares_localhost: bool,
+    /// Whether some threads of a paused node may keep running.
+    pub has_partial_pauses: bool,
     /// Executes the system's runs, if it has virtual time.
     pub virtual_time: Option<Arc<dyn VirtualTime>>,
 }

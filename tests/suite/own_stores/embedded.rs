@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::net::SocketAddr;
 use std::process::Command;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
@@ -16,20 +17,24 @@ use rashomon_harness::retry::Attempt;
 use rashomon_harness::run::Runner;
 use rashomon_harness::run::live::run_to_end;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_harness::system::System;
-use rashomon_nemesis::{FaultPlan, Node};
+use rashomon_harness::system::{Applied, Cluster, System};
+use rashomon_nemesis::{Action, FaultPlan, Node, NodeFault, Part};
 use rashomon_systems::embedded::{Embedded, InProcess, Setup, StartError};
+use tokio::sync::oneshot;
 
 use crate::support::TestDir;
 
-/// A store of in-memory counters. Every node forwards its operations to `n1`.
-struct Counters {
+/// A store of in-memory counters. Every node forwards its operations to `n1`, whose server may run on
+/// its `OWN_THREAD`.
+struct Counters<const OWN_THREAD: bool = false> {
     node: Node,
     first: SocketAddr,
     http: reqwest::Client,
+    /// The server runs until this is dropped.
+    _running: oneshot::Sender<()>,
 }
 
-impl Embedded for Counters {
+impl<const OWN_THREAD: bool> Embedded for Counters<OWN_THREAD> {
     const NAME: &str = "counters";
     const FUNCTIONS: &[&str] = &["read", "increment"];
 
@@ -39,13 +44,27 @@ impl Embedded for Counters {
             let mut sums = sums.lock().expect("the mutex is not poisoned");
             axum::Json(*sums.entry(key).and_modify(|sum| *sum += delta).or_insert(delta))
         };
-        let listener = tokio::net::TcpListener::bind(setup.address).await?;
-        tokio::spawn(axum::serve(listener, axum::Router::new().fallback(add)).into_future());
+        let listener = tokio::net::TcpListener::bind(setup.address).await?.into_std()?;
+        let (running, stopped) = oneshot::channel();
+        let server = async move {
+            let listener = tokio::net::TcpListener::from_std(listener).expect("a listener");
+            tokio::spawn(axum::serve(listener, axum::Router::new().fallback(add)).into_future());
+            let _ = stopped.await;
+        };
+        if OWN_THREAD {
+            let mut runtime = tokio::runtime::Builder::new_current_thread();
+            std::thread::spawn(move || {
+                runtime.enable_all().build().expect("a runtime").block_on(server);
+            });
+        } else {
+            tokio::spawn(server);
+        }
         let first = setup.peers.get(&Node(1)).copied().unwrap_or(setup.address);
         Ok(Counters {
             node: setup.node,
             first,
             http: reqwest::Client::builder().no_proxy().build()?,
+            _running: running,
         })
     }
 
@@ -64,8 +83,8 @@ impl Embedded for Counters {
     }
 }
 
-async fn run(schedule: &str) -> Results {
-    let system = InProcess::<Counters>::default();
+async fn run<E: Embedded>(schedule: &str) -> Results {
+    let system = InProcess::<E>::default();
     let plan = Plan {
         workload: "counter".parse().expect("a workload"),
         faults: FaultPlan::Given(schedule.parse().expect("a schedule")),
@@ -81,9 +100,9 @@ async fn run(schedule: &str) -> Results {
 #[tokio::test]
 async fn partitions_and_pauses_cause_timeouts_and_a_crash_loses_memory() {
     let (cut, paused, killed) = tokio::join!(
-        run("at 1s cut leader | rest"),
-        run("at 1s pause leader"),
-        run("at 2s kill leader; at 2s restart"),
+        run::<Counters>("at 1s cut leader | rest"),
+        run::<Counters>("at 1s pause leader"),
+        run::<Counters>("at 2s kill leader; at 2s restart"),
     );
     for results in [cut, paused] {
         assert_eq!(results.verdict, VerdictKind::Valid, "{}", results.why);
@@ -92,6 +111,109 @@ async fn partitions_and_pauses_cause_timeouts_and_a_crash_loses_memory() {
     }
     assert!(killed.finding.is_some(), "{}", killed.why);
     assert_eq!(killed.recovery.missing, None);
+}
+
+#[tokio::test]
+async fn a_thread_that_serves_during_a_pause_does_not_oblige_the_other_nodes() {
+    let schedule = "at 0.5s pause n1 for 1s; at 2s cut n1 | rest";
+    let results = run::<Counters<true>>(schedule).await;
+    assert_eq!(results.verdict, VerdictKind::Valid, "{}", results.why);
+    let options = format!("--seed 1 --rate 50 --time-limit 4s --schedule '{schedule}'");
+    rashomon::Test::<Counters<true>>::new().options(&options).run();
+}
+
+/// The number of steps that the tasks of [`Busy`] have completed on n1.
+static STEPS: AtomicU64 = AtomicU64::new(0);
+/// Whether the task of [`Stuck`] is blocking n1.
+static IS_STUCK: AtomicBool = AtomicBool::new(false);
+
+/// A store whose node n1 always has tasks to run. They yield after each step, unless it is `STUCK`.
+struct Busy<const STUCK: bool = false>;
+type Stuck = Busy<true>;
+
+impl<const STUCK: bool> Embedded for Busy<STUCK> {
+    const NAME: &str = "busy";
+    const HAS_LEADER: bool = false;
+
+    async fn start(setup: Setup) -> Result<Self, StartError> {
+        let step = Duration::from_millis(10);
+        if setup.node == Node(1) && STUCK {
+            tokio::spawn(async move {
+                IS_STUCK.store(true, Ordering::SeqCst);
+                while IS_STUCK.load(Ordering::SeqCst) {
+                    std::thread::sleep(step);
+                }
+            });
+        } else if setup.node == Node(1) {
+            for _ in 0..4 {
+                tokio::spawn(async move {
+                    loop {
+                        std::thread::sleep(step);
+                        STEPS.fetch_add(1, Ordering::SeqCst);
+                        tokio::task::yield_now().await;
+                    }
+                });
+            }
+        }
+        Ok(Busy)
+    }
+
+    async fn perform(&self, _: &Operation) -> Attempt {
+        Attempt::Done(Value::Nil)
+    }
+}
+
+async fn start<E: Embedded>(dir: &TestDir) -> Box<dyn Cluster> {
+    let system = InProcess::<E>::default();
+    let plan = Plan::new(system.profile(2).expect("a profile"), 2, 1, Duration::from_secs(1));
+    system.start(&plan, &RunDir::open(dir.path())).await.expect("the cluster starts")
+}
+
+async fn pause_n1(cluster: &mut dyn Cluster) -> Applied {
+    let pause = Action::Node(NodeFault::Pause, [Node(1)].into());
+    cluster.apply(&pause, None, &[]).await.expect("the pause is applied")
+}
+
+async fn wait_until(condition: impl Fn() -> bool) {
+    let polling = async {
+        while !condition() {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(60), polling).await.expect("the node runs");
+}
+
+#[tokio::test]
+async fn no_task_runs_from_the_moment_of_a_pause_until_its_end() {
+    let dir = TestDir::new();
+    let mut cluster = start::<Busy>(&dir).await;
+    let steps = || STEPS.load(Ordering::SeqCst);
+    let mut paused_at = 0;
+    for pauses in [1, 2, 3] {
+        wait_until(|| steps() > paused_at).await;
+        assert!(pause_n1(&mut *cluster).await.took_effect);
+        paused_at = steps();
+        for _ in 1..pauses {
+            assert!(pause_n1(&mut *cluster).await.took_effect);
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
+        assert_eq!(steps(), paused_at, "after {pauses} pauses at once");
+        cluster.apply(&Action::Cure(Part::Process), None, &[]).await.expect("the node resumes");
+    }
+    cluster.stop().await;
+}
+
+#[tokio::test]
+async fn a_task_that_never_yields_keeps_a_pause_from_counting_but_not_from_returning() {
+    let dir = TestDir::new();
+    let mut cluster = start::<Stuck>(&dir).await;
+    wait_until(|| IS_STUCK.load(Ordering::SeqCst)).await;
+    let applied = pause_n1(&mut *cluster).await;
+    IS_STUCK.store(false, Ordering::SeqCst);
+    assert!(!applied.took_effect);
+    assert!(applied.observed.contains("has not yielded"), "{}", applied.observed);
+    assert!(pause_n1(&mut *cluster).await.took_effect);
+    cluster.stop().await;
 }
 
 #[tokio::test]

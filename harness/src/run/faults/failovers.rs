@@ -55,6 +55,9 @@ pub(in crate::run) struct Failovers {
     pub(in crate::run) claims_any_minority: bool,
     /// Whether some client chooses its nodes itself, so that it may never try the majority.
     pub(in crate::run) has_unknown_routes: bool,
+    /// Whether some threads of a paused node may go on serving or sending heartbeats. A pause is then no way
+    /// to take a node away.
+    pub(in crate::run) has_partial_pauses: bool,
     /// The nodes that have acknowledged a write, each with whether it has done so since the latest heal.
     has_written: BTreeMap<Node, bool>,
     /// The nodes that are down after a graceful stop, in which they could hand over their duties.
@@ -87,7 +90,7 @@ impl Failovers {
         let removal = match action {
             Action::Link(LinkFault::Cut, _) => Removal::Cut,
             Action::Link(LinkFault::Hold, _) => Removal::Hold,
-            Action::Node(NodeFault::Pause, _) => Removal::Pause,
+            Action::Node(NodeFault::Pause, _) if !self.has_partial_pauses => Removal::Pause,
             Action::Shutdown(Shutdown::Kill, _) => Removal::Kill,
             _ => return,
         };
@@ -157,7 +160,8 @@ impl FaultScheduler {
         for fault in &self.open {
             match &fault.action {
                 Action::Link(fault, links) if fault.blocks_all_messages() => blocked.extend(links),
-                Action::Shutdown(..) | Action::Node(NodeFault::Pause, _) => {}
+                Action::Shutdown(..) => {}
+                Action::Node(NodeFault::Pause, _) if !self.failovers.has_partial_pauses => {}
                 _ => has_other_faults = true,
             }
         }

@@ -110,6 +110,7 @@ impl Run {
             false => default_timeout.max(longest_failover(system)),
         };
         let allowed = recovery_timeout.unwrap_or(least);
+        self.faults.failovers.has_partial_pauses = system.properties().has_partial_pauses;
         self.liveness = Some(Box::new(Liveness {
             allowed: nanoseconds(system.election_time().saturating_mul(elections).max(allowed)),
             election_time: nanoseconds(system.election_time()),

@@ -19,6 +19,8 @@ struct Brittle {
     is_degraded: bool,
     clients_choose_nodes: bool,
     has_futile_faults: bool,
+    has_partial_pauses: bool,
+    claims_any_minority: bool,
 }
 
 impl ClusterBehaviour for Brittle {
@@ -45,6 +47,8 @@ impl ClusterBehaviour for Brittle {
 
     fn prepare(&self, run: &mut Run, plan: &Plan) {
         enforce_rule(run, plan);
+        run.require_healthy_majority(self.claims_any_minority);
+        run.faults.failovers.has_partial_pauses = self.has_partial_pauses;
         for node in Node::first(3) {
             run.on_client_created(Some(node).filter(|_| !self.clients_choose_nodes));
         }
@@ -80,6 +84,30 @@ fn faults_without_effect_and_clients_without_a_node_prove_nothing() {
     ] {
         let run = drive(&losing_n3_after("at 1s pause n3 for 1s"), &profile(), &mut cluster);
         assert_eq!(run.missed_deadline, None);
+    }
+}
+
+#[test]
+fn a_node_that_is_only_partly_paused_is_not_lost() {
+    // Each case has the fault during which the deadline is missed, with whole and with partial pauses.
+    for (schedule, claims_any_minority, expected) in [
+        ("at 1s pause n3 for 1s; at 4s kill n3", false, [Some("kill"), None]),
+        ("at 1s kill n3 for 1s; at 4s pause n3", false, [Some("pause"), Some("kill")]),
+        ("at 4s pause n3", true, [Some("pause"), None]),
+        ("at 1s pause n3 for 1s", true, [Some("pause"), None]),
+        ("at 1s pause n3 for 0.5s; at 2s kill n3 for 0.5s", true, [Some("pause"), Some("kill")]),
+    ] {
+        let missed_during = [false, true].map(|has_partial_pauses| {
+            let mut cluster =
+                Brittle { has_partial_pauses, claims_any_minority, ..Brittle::default() };
+            let run =
+                drive(&Plan { time_limit_s: 8.0, ..plan(schedule) }, &profile(), &mut cluster);
+            let mut verbs = run.done.iter().rev().filter_map(|(_, done)| done.split(' ').next());
+            let last_fault =
+                verbs.find_map(|verb| ["kill", "pause"].into_iter().find(|fault| *fault == verb));
+            last_fault.filter(|_| run.missed_deadline.is_some())
+        });
+        assert_eq!(missed_during, expected, "{schedule}");
     }
 }
 
