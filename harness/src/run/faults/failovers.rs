@@ -55,8 +55,8 @@ pub(in crate::run) struct Failovers {
     pub(in crate::run) claims_any_minority: bool,
     /// Whether some client chooses its nodes itself, so that it may never try the majority.
     pub(in crate::run) has_unknown_routes: bool,
-    /// Whether some threads of a paused node may go on serving or sending heartbeats. A pause is then no way
-    /// to take a node away.
+    /// Whether some threads of a paused node may go on serving or sending heartbeats. A pause then sets no
+    /// precedent or obligation, and the final step does not use it.
     pub(in crate::run) has_partial_pauses: bool,
     /// The nodes that have acknowledged a write, each with whether it has done so since the latest heal.
     has_written: BTreeMap<Node, bool>,
