@@ -121,6 +121,9 @@ impl Error for Shortage {}
 /// Raises the soft limit of open files to `wanted`, as far as the hard limit allows. Returns the
 /// resulting limit.
 pub fn raise_open_file_limit(wanted: u64) -> u64 {
+    // A thread that has read an outdated limit would lower the current one.
+    static RAISING: Mutex<()> = Mutex::new(());
+    let _raising = RAISING.lock().unwrap_or_else(PoisonError::into_inner);
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
     let current = current.unwrap_or(u64::MAX);
     let raised = wanted.min(maximum.unwrap_or(u64::MAX));
@@ -166,5 +169,34 @@ mod tests {
         Shortage::note(&io::Error::from(Errno::MFILE));
         assert!(Shortage::since(start).is_some());
         assert_eq!(Shortage::since(start + std::time::Duration::from_secs(3_600)), None);
+    }
+
+    #[test]
+    fn threads_that_raise_the_open_file_limit_never_lower_it() {
+        // The limit belongs to the whole process, so this runs in its own.
+        const IS_ALONE: &str = "TEST_IS_ALONE";
+        if std::env::var_os(IS_ALONE).is_none() {
+            let name = "os::shortage::tests::threads_that_raise_the_open_file_limit_never_lower_it";
+            let mut child = std::process::Command::new(std::env::current_exe().unwrap());
+            let output = child.args(["--exact", name]).env(IS_ALONE, "1").output().unwrap();
+            let stdout = String::from_utf8_lossy(&output.stdout);
+            assert!(stdout.contains("ok. 1 passed"), "{stdout}");
+            return;
+        }
+        let raise_in_steps = || {
+            for wanted in 65..=256 {
+                raise_open_file_limit(wanted);
+                assert!(getrlimit(Resource::Nofile).current >= Some(wanted));
+            }
+        };
+        for _ in 0..300 {
+            let low = Rlimit { current: Some(64), ..getrlimit(Resource::Nofile) };
+            setrlimit(Resource::Nofile, low).unwrap();
+            std::thread::scope(|scope| {
+                for _ in 0..4 {
+                    scope.spawn(raise_in_steps);
+                }
+            });
+        }
     }
 }
