@@ -121,7 +121,7 @@ impl Error for Shortage {}
 /// Raises the soft limit of open files to `wanted`, as far as the hard limit allows. Returns the
 /// resulting limit.
 pub fn raise_open_file_limit(wanted: u64) -> u64 {
-    // A thread that has read an outdated limit would lower the current one.
+    // Serializes callers, so that none lowers the limit after reading a stale value.
     static RAISING: Mutex<()> = Mutex::new(());
     let _raising = RAISING.lock().unwrap_or_else(PoisonError::into_inner);
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
@@ -173,8 +173,8 @@ mod tests {
 
     #[test]
     fn threads_that_raise_the_open_file_limit_never_lower_it() {
-        // The limit belongs to the whole process, so this runs in its own.
-        const IS_ALONE: &str = "TEST_IS_ALONE";
+        // The limit is per process, so the test reruns itself in a child process.
+        const IS_ALONE: &str = "RASHOMON_TEST_IS_ALONE";
         if std::env::var_os(IS_ALONE).is_none() {
             let name = "os::shortage::tests::threads_that_raise_the_open_file_limit_never_lower_it";
             let mut child = std::process::Command::new(std::env::current_exe().unwrap());
@@ -183,8 +183,9 @@ mod tests {
             assert!(stdout.contains("ok. 1 passed"), "{stdout}");
             return;
         }
+        let highest = getrlimit(Resource::Nofile).maximum.map_or(256, |hard| hard.min(256));
         let raise_in_steps = || {
-            for wanted in 65..=256 {
+            for wanted in 65..=highest {
                 raise_open_file_limit(wanted);
                 assert!(getrlimit(Resource::Nofile).current >= Some(wanted));
             }
