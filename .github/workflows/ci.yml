@@ -8,7 +8,12 @@ permissions:
   contents: read
 
 jobs:
+  # On two cores, the whole gate can take longer than the time limit.
   gate:
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [crates, suite]
     runs-on: ubuntu-latest
     timeout-minutes: 40
     steps:
@@ -29,7 +34,7 @@ jobs:
           repository: jepsen-io/knossos
           ref: 9b2c79e93c601fff49d7886963cc4fd7b61b728d
           path: target/histories/knossos
-      - run: RASHOMON_HISTORIES=$PWD/target/histories .ci/run
+      - run: RASHOMON_HISTORIES=$PWD/target/histories .ci/run ${{ matrix.part }}
 
   # No crate's public API may break programs written for an earlier release.
   api:
