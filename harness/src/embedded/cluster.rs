@@ -48,8 +48,8 @@ pub(super) struct EmbeddedCluster<E> {
     /// Generates the links' seeds.
     link_seeds: ChaCha8Rng,
     directory: RunDir,
-    /// The active faults by id, each with whether it took effect immediately.
-    active: BTreeMap<u64, (Action, bool)>,
+    /// The active faults by id, each with the result of its injection.
+    active: BTreeMap<u64, (Action, Applied)>,
     /// Every node that has been started.
     machines: BTreeMap<Node, Arc<Machine>>,
     /// The number of nodes that founded the cluster.
@@ -258,13 +258,13 @@ impl<E: Embedded> EmbeddedCluster<E> {
     ) -> Result<Applied, SystemError> {
         let impacts = self.impacts();
         let applied = self.apply_action(action, kept).await?;
-        self.active.extend(fault.map(|fault| (fault, (action.clone(), applied.took_effect))));
+        self.active.extend(fault.map(|fault| (fault, (action.clone(), applied.clone()))));
         let ended = |&fault: &u64| {
-            let (action, was_immediate) = self.active.remove(&fault)?;
+            let (action, injected) = self.active.remove(&fault)?;
             Some(Ended {
                 fault,
-                took_effect: was_immediate || LinkImpact::any_of(&action, &impacts),
-                observed: String::new(),
+                took_effect: injected.took_effect || LinkImpact::any_of(&action, &impacts),
+                observed: injected.observed,
             })
         };
         let ended = ends.iter().filter_map(ended).collect();

@@ -17,7 +17,7 @@ use rashomon_harness::retry::Attempt;
 use rashomon_harness::run::Runner;
 use rashomon_harness::run::live::run_to_end;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_harness::system::{Applied, Cluster, System};
+use rashomon_harness::system::{Applied, Cluster, Ended, System};
 use rashomon_nemesis::{Action, FaultPlan, Node, NodeFault, Part};
 use rashomon_systems::embedded::{Embedded, InProcess, Setup, StartError};
 use tokio::sync::oneshot;
@@ -208,11 +208,15 @@ async fn a_task_that_never_yields_keeps_a_pause_from_counting_but_not_from_retur
     let dir = TestDir::new();
     let mut cluster = start::<Stuck>(&dir).await;
     wait_until(|| IS_STUCK.load(Ordering::SeqCst)).await;
-    let applied = pause_n1(&mut *cluster).await;
+    let pause = Action::Node(NodeFault::Pause, [Node(1)].into());
+    let applied = cluster.apply(&pause, Some(1), &[]).await.expect("the pause is applied");
     IS_STUCK.store(false, Ordering::SeqCst);
     assert!(!applied.took_effect);
     assert!(applied.observed.contains("has not yielded"), "{}", applied.observed);
     assert!(pause_n1(&mut *cluster).await.took_effect);
+    // The history and the report show only what is known when the fault ends.
+    let healed = cluster.apply(&Action::Cure(Part::Process), None, &[1]).await.expect("a heal");
+    assert_eq!(healed.ended, [Ended { fault: 1, took_effect: false, observed: applied.observed }]);
     cluster.stop().await;
 }
 
