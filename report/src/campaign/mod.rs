@@ -68,11 +68,9 @@ fn headline(Triaged { summary, leftovers, .. }: &Triaged) -> String {
 fn remarks(summary: &Summary) -> String {
     let mut text = String::new();
     if summary.left_out() > 0 {
-        let _ = write!(
-            text,
-            "; {} more runs were planned but not executed",
-            count(summary.left_out() as usize)
-        );
+        let runs = many(summary.left_out() as usize, "more run");
+        let verb = if summary.left_out() == 1 { "was" } else { "were" };
+        let _ = write!(text, "; {runs} {verb} planned but not executed");
     }
     if let Some(incomplete) = Shard::finding(&summary.missing) {
         let _ = write!(text, "; {}", incomplete.message);
@@ -291,6 +289,9 @@ mod tests {
             sentence_of(&records),
             "26 runs without a violation, 1 without a verdict; 3 more runs were planned but not executed"
         );
+        let (plan, all_but_one) = sample_campaign();
+        let text = sentence(&Summary::of(&plan, Shard::WHOLE, &all_but_one[1..]));
+        assert!(text.ends_with("; 1 more run was planned but not executed"), "{text}");
     }
 
     #[test]
