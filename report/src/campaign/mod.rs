@@ -289,8 +289,8 @@ mod tests {
             sentence_of(&records),
             "26 runs without a violation, 1 without a verdict; 3 more runs were planned but not executed"
         );
-        let (plan, all_but_one) = sample_campaign();
-        let text = sentence(&Summary::of(&plan, Shard::WHOLE, &all_but_one[1..]));
+        let (plan, records) = sample_campaign();
+        let text = sentence(&Summary::of(&plan, Shard::WHOLE, &records[1..]));
         assert!(text.ends_with("; 1 more run was planned but not executed"), "{text}");
     }
 
