@@ -12,6 +12,8 @@ mod environments;
 mod faults;
 mod maelstrom;
 mod own_stores;
+#[cfg(target_os = "linux")]
+mod ownership;
 mod report;
 mod search;
 mod simulation;
