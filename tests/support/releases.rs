@@ -6,8 +6,8 @@ use std::process::Command;
 use super::TestDir;
 
 /// The commit of each release, oldest first.
-pub(crate) const RELEASES: [&str; 7] =
-    ["92e839f", "41b64f6", "d8b315d", "eff7e0c", "7ba2a00", "2f61e7c", "2538cb6"];
+pub(crate) const RELEASES: [&str; 8] =
+    ["92e839f", "41b64f6", "d8b315d", "eff7e0c", "7ba2a00", "2f61e7c", "2538cb6", "2a8316a"];
 
 impl TestDir {
     /// Unpacks the files of the release with which `path` begins, and returns the full `path`.

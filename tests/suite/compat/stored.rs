@@ -63,6 +63,9 @@ mod opened {
         files_of_2538cb6: "2538cb6" Files,
         simulations_of_2538cb6: "2538cb6" Simulation,
         data_directories_of_2538cb6: "2538cb6" Node,
+        files_of_2a8316a: "2a8316a" Files,
+        simulations_of_2a8316a: "2a8316a" Simulation,
+        data_directories_of_2a8316a: "2a8316a" Node,
     }
 }
 
@@ -98,6 +101,11 @@ mod repeated {
         store_files_of_2538cb6: "2538cb6" StoreFile,
         own_workloads_of_2538cb6: "2538cb6" OwnWorkload,
         hunt_of_2538cb6: "2538cb6" Hunt,
+        raft_of_2a8316a: "2a8316a" Raft,
+        other_built_in_stores_of_2a8316a: "2a8316a" OtherBuiltIn,
+        store_files_of_2a8316a: "2a8316a" StoreFile,
+        own_workloads_of_2a8316a: "2a8316a" OwnWorkload,
+        hunt_of_2a8316a: "2a8316a" Hunt,
     }
 }
 
