@@ -66,8 +66,7 @@ fn machine_that_changes(place: Place, network: Network, fields: &str) -> Option<
 }
 
 fn test_store(machine: &Machine, prelude: &str, flags: &str) -> CommandOutput {
-    let arguments =
-        format!("test --store project/store.toml {ONE_NODE} --time-limit 500ms {flags}");
+    let arguments = format!("test --store project/store.toml {ONE_NODE} --time-limit 1s {flags}");
     machine.run(prelude, &arguments)
 }
 

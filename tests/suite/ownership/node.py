@@ -2,7 +2,7 @@
 
 Usage: node.py ADDRESS DATA [WORD...]. It copies the words, some variables and its first requests to its log and its
 data. With MODE=fail it then exits, and with MODE=wrong the workload reads a value that nobody wrote. With DOOMED=PATH,
-it deletes that directory during the workload.
+the first run's node deletes that directory during the workload.
 """
 
 import itertools
@@ -14,7 +14,7 @@ from pathlib import Path
 
 address, data, *words = sys.argv[1:]
 mode = os.environ.get("MODE")
-requests, workload_requests = itertools.count(), itertools.count(1)
+requests = itertools.count()
 
 
 def disclose(line):
@@ -23,15 +23,22 @@ def disclose(line):
         print(line, file=audit)
 
 
+def delete_once(directory):
+    renamed = Path(directory + ".deleted")
+    if not renamed.exists():
+        # After the renaming, no new file can get in the way of the deletion.
+        shutil.rmtree(Path(directory).rename(renamed))
+        renamed.touch()
+
+
 class Handler(BaseHTTPRequestHandler):
     def do_GET(self):
         if next(requests) < 4:
             disclose(f"request {self.path} from {self.headers['Authorization']}")
         key = self.path.split("?")[0].strip("/")
         file, is_workload = Path(data, f"key-{key}"), key.startswith("x")
-        if is_workload and next(workload_requests) == 5 and "DOOMED" in os.environ:
-            # After the renaming, no new file can get in the way of the deletion.
-            shutil.rmtree(shutil.move(os.environ["DOOMED"], os.environ["DOOMED"] + ".deleted"))
+        if is_workload and "DOOMED" in os.environ:
+            delete_once(os.environ["DOOMED"])
         if self.command == "PUT":
             Path(data, "next").write_bytes(self.rfile.read(int(self.headers["Content-Length"])))
             Path(data, "next").replace(file)

@@ -5,16 +5,16 @@ use std::fs;
 
 use serde_json::Value as Json;
 
-use super::Network::Namespaces;
+use super::Network::Loopback;
 use super::{Machine, NODE, ONE_NODE, Snapshot, assert_exits};
 
 fn short_plan() -> String {
-    format!("{ONE_NODE} --time-limit 500ms")
+    format!("{ONE_NODE} --time-limit 1s")
 }
 
 /// Compares a store that has a violation with a valid one, and asserts that both results are kept.
 fn assert_comparison_keeps_both(wrong: &str, correct: &str) {
-    let Some(machine) = Machine::new(Namespaces, &[]) else { return };
+    let Some(machine) = Machine::new(Loopback, &[]) else { return };
     machine.write("project/v/node.py", include_str!("node.py"));
     machine.write_store(&format!("project/{wrong}"), &format!("env MODE=wrong {NODE}"), "");
     machine.write_store(&format!("project/{correct}"), NODE, "");
@@ -49,7 +49,7 @@ fn junit_passes(machine: &Machine) -> bool {
 
 /// Returns a machine with a valid run in `first`, which has left a passing `junit.xml`.
 fn machine_after_a_pass() -> Option<Machine> {
-    let machine = Machine::new(Namespaces, &[])?;
+    let machine = Machine::new(Loopback, &[])?;
     machine.write_store("project/store.toml", NODE, "");
     let arguments = format!("test --store project/store.toml {} --out first", short_plan());
     assert_exits(&machine.run("", &format!("{arguments} --junit junit.xml")), &[0]);
@@ -64,7 +64,7 @@ fn a_passing_junit_file_does_not_survive_a_failed_start() {
     let commands = [
         ("test", format!("--store project/store.toml {}", short_plan())),
         ("campaign", format!("--store project/store.toml {}", short_plan())),
-        ("hunt", "--store project/store.toml --nodes 1 --jobs 1".to_owned()),
+        ("hunt", "--store project/store.toml --nodes 1 --jobs 1 --time-budget 2s".to_owned()),
         ("again", "first/latest".to_owned()),
     ];
     let mut stale = Vec::new();
@@ -91,7 +91,7 @@ fn a_passing_junit_file_does_not_survive_a_killed_run() {
 
 #[test]
 fn a_failed_write_leaves_the_earlier_page_whole() {
-    let Some(machine) = Machine::new(Namespaces, &[]) else { return };
+    let Some(machine) = Machine::new(Loopback, &[]) else { return };
     let history = r#"{"process":0,"type":"invoke","f":"write","value":1}
 {"process":0,"type":"ok","f":"write","value":1}
 {"process":0,"type":"invoke","f":"read","value":null}
@@ -111,11 +111,11 @@ fn a_failed_write_leaves_the_earlier_page_whole() {
 /// Runs `command`, whose node deletes the directory `out` during the workload, and asserts its exit
 /// code. The node is in this `mode`.
 fn assert_exits_without_its_directory(command: &str, mode: &str, codes: &[i32]) {
-    let Some(machine) = Machine::new(Namespaces, &[]) else { return };
+    let Some(machine) = Machine::new(Loopback, &[]) else { return };
     machine.write_store("project/store.toml", NODE, "confine = false");
     let prelude = format!(r#"export MODE={mode} DOOMED="$PWD/out""#);
-    let arguments = format!("{command} --store project/store.toml {ONE_NODE} --time-limit 2s");
-    assert_exits(&machine.run(&prelude, &format!("{arguments} --out out")), codes);
+    let arguments = format!("{command} --store project/store.toml {} --out out", short_plan());
+    assert_exits(&machine.run(&prelude, &arguments), codes);
 }
 
 #[test]

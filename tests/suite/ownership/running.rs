@@ -15,6 +15,10 @@ const PLAN: &str = "--store running.toml --rate 50 --concurrency 3 --seed 1";
 /// Keeps a fault active until the test ends the run.
 const LONG_PAUSE: &str = "--time-limit 2m --schedule 'at 100ms pause n1 for 100s'";
 
+/// The value of a variable that the fault commands insert, and the command that exports it.
+const FIRST_OPERATOR: &str = "osprey7293tern";
+const AS_FIRST_OPERATOR: &str = "export OPERATOR=osprey7293tern";
+
 const QUEUE: &str = r#"
 [operations]
 enqueue = { request = "POST /jobs/push", body = "{value}" }
@@ -136,10 +140,6 @@ impl Cluster {
     }
 }
 
-/// The value of a variable that the fault commands insert.
-const FIRST_OPERATOR: &str = "osprey7293tern";
-const AS_FIRST_OPERATOR: &str = "export OPERATOR=osprey7293tern";
-
 /// Answers one HTTP request.
 fn answer(mut stream: &TcpStream, data: &Mutex<Data>) -> io::Result<()> {
     let mut reader = BufReader::new(stream);
@@ -172,7 +172,7 @@ fn commands_run_by(faults: &str) -> Option<BTreeSet<String>> {
 #[test]
 fn a_schedule_touches_only_the_nodes_that_it_names() {
     let Some(commands) = commands_run_by("--schedule 'at 300ms kill n3 for 500ms'") else { return };
-    assert_eq!(Vec::from_iter(commands), ["kill n3", "start n3"]);
+    assert_eq!(commands, ["kill n3", "start n3"].map(str::to_owned).into());
 }
 
 #[test]
@@ -181,14 +181,14 @@ fn only_the_requested_kinds_of_fault_are_injected() {
         return;
     };
     let kinds: BTreeSet<&str> = commands.iter().filter_map(|line| line.split(' ').next()).collect();
-    assert_eq!(Vec::from_iter(kinds), ["pause", "resume"]);
+    assert_eq!(kinds, ["pause", "resume"].into());
 }
 
 #[test]
 fn a_workload_without_keys_is_refused_before_any_update() {
     let Some(cluster) = Cluster::start(QUEUE) else { return };
     cluster.data().jobs.push_back(r#""invoice""#.to_owned());
-    let plan = format!("{PLAN} --nemesis none --time-limit 500ms");
+    let plan = format!("{PLAN} --nemesis none --time-limit 1s");
     let commands = [
         format!("test {plan}"),
         format!("campaign {plan} --out campaign"),
@@ -206,14 +206,14 @@ fn a_workload_without_keys_is_refused_before_any_update() {
 #[test]
 fn a_workload_without_keys_runs_on_disposable_data() {
     let Some(cluster) = Cluster::start(&format!("disposable = true{QUEUE}")) else { return };
-    assert_exits(&cluster.run(&format!("test {PLAN} --nemesis none --time-limit 500ms")), &[0]);
+    assert_exits(&cluster.run(&format!("test {PLAN} --nemesis none --time-limit 1s")), &[0]);
     assert!(!cluster.data().updates.is_empty());
 }
 
 #[test]
 fn the_prefix_of_the_keys_is_printed() {
     let Some(cluster) = Cluster::start(REQUESTS) else { return };
-    let options = "--nemesis none --time-limit 500ms --workload register:keys=1";
+    let options = "--nemesis none --time-limit 1s --workload register:keys=1";
     let run = cluster.run(&format!("test {PLAN} {options}"));
     assert_exits(&run, &[0]);
     let keys: Vec<String> = cluster.data().keys.keys().cloned().collect();
@@ -305,7 +305,7 @@ fn a_resumed_campaign_does_not_lose_the_fault_of_its_killed_run() {
 /// Runs a store file in namespaces, from which every other run's process looks dead.
 fn test_another_store(machine: &Machine) {
     machine.write_store("project/store.toml", NODE, "");
-    let arguments = format!("test --store project/store.toml {ONE_NODE} --time-limit 500ms");
+    let arguments = format!("test --store project/store.toml {ONE_NODE} --time-limit 1s");
     assert_exits(&machine.run(AS_FIRST_OPERATOR, &arguments), &[0]);
 }
 

@@ -72,7 +72,7 @@ impl Ending {
     }
 
     fn time_limit(self) -> &'static str {
-        if matches!(self, Signal(_)) { "2m" } else { "500ms" }
+        if matches!(self, Signal(_)) { "2m" } else { "1s" }
     }
 }
 
@@ -202,8 +202,10 @@ fn assert_keeps_secrets(command: &str, network: Network, ending: Ending) {
     }
     assert_no_marker(&machine, &run);
     project.assert_unchanged_by(&run);
-    // The secrets must be hidden in the node's log, rather than dropped along with it.
-    if ending != Signal("KILL") {
+    // The secrets must be hidden in the node's log, rather than dropped along with it. A campaign or
+    // hunt discards an interrupted run.
+    let is_discarded = matches!(ending, Signal(_)) && ["campaign", "hunt"].contains(&command);
+    if ending != Signal("KILL") && !is_discarded {
         let has_log = !machine.places_of("configured with", "out").is_empty()
             || run.full_output().contains("configured with");
         assert!(has_log, "the node's log is missing\n{}", run.full_output());
@@ -228,7 +230,7 @@ fn assert_no_marker(machine: &Machine, run: &CommandOutput) {
 
 #[test]
 fn no_path_contains_the_value_of_a_setting() {
-    let Some(machine) = Machine::new(Namespaces, &[]) else { return };
+    let Some(machine) = Machine::new(Loopback, &[]) else { return };
     let start = format!("{NODE} {{colour}}");
     machine.write_store("project/store.toml", &start, "settings.colour = 'plain'");
     let store = "project/store.toml:colour=mauve";
@@ -238,7 +240,7 @@ fn no_path_contains_the_value_of_a_setting() {
         format!("compare {store} project/store.toml --out out/compare"),
     ];
     for command in commands {
-        assert_exits(&machine.run("", &format!("{command} {ONE_NODE} --time-limit 500ms")), &[0]);
+        assert_exits(&machine.run("", &format!("{command} {ONE_NODE} --time-limit 1s")), &[0]);
     }
     let mut paths = tree(&machine.path("out"));
     paths.retain(|path| path.file_name().unwrap().to_string_lossy().contains("mauve"));
@@ -247,12 +249,12 @@ fn no_path_contains_the_value_of_a_setting() {
 
 /// The options of a short run of the store in the working directory.
 fn short_run() -> String {
-    format!("--store store.toml {ONE_NODE} --time-limit 500ms")
+    format!("--store store.toml {ONE_NODE} --time-limit 1s")
 }
 
 /// Returns a machine whose store runs `main.py`, which imports `tuning.py` by the statement `import`.
-fn machine_with_module(import: &str) -> Option<Machine> {
-    let machine = Machine::new(Namespaces, &[Need::Program("git")])?;
+fn machine_with_module(network: Network, import: &str) -> Option<Machine> {
+    let machine = Machine::new(network, &[Need::Program("git")])?;
     machine.write("project/main.py", format!("{import}\nimport node\n"));
     machine.write("project/tuning.py", format!("OWNER = '{MENTIONED_FILE}'\n"));
     machine.write_store("project/store.toml", "python3 -B main.py {address} {data}", "");
@@ -283,7 +285,7 @@ fn hand_over_a_run(machine: &Machine) -> String {
 
 #[test]
 fn a_run_is_repeated_in_a_fresh_clone_of_its_project() {
-    let Some(machine) = machine_with_module("import tuning") else { return };
+    let Some(machine) = machine_with_module(Namespaces, "import tuning") else { return };
     hand_over_a_run(&machine);
     assert_exits(&machine.run("cd colleague/clone", "again ../run"), &[0]);
     let copies = machine.places_of(MENTIONED_FILE, "colleague/run");
@@ -292,7 +294,7 @@ fn a_run_is_repeated_in_a_fresh_clone_of_its_project() {
 
 #[test]
 fn without_the_project_again_names_its_commit() {
-    let Some(machine) = machine_with_module("import tuning") else { return };
+    let Some(machine) = machine_with_module(Namespaces, "import tuning") else { return };
     let commit = hand_over_a_run(&machine);
     let run = machine.run("rm -rf colleague/clone; cd colleague", "again run");
     assert_exits(&run, &[2, 4]);
@@ -302,7 +304,7 @@ fn without_the_project_again_names_its_commit() {
 /// Asserts that a resumed campaign reuses its run until a module of the project changes.
 fn assert_campaign_notices_a_changed_module(is_in_git: bool) {
     // No search of the script could find this module's name.
-    let Some(machine) = machine_with_module("__import__('gninut'[::-1])") else { return };
+    let Some(machine) = machine_with_module(Loopback, "__import__('gninut'[::-1])") else { return };
     if is_in_git {
         commit_project(&machine);
     }
