@@ -19,6 +19,15 @@ const LONG_PAUSE: &str = "--time-limit 2m --schedule 'at 100ms pause n1 for 100s
 const FIRST_OPERATOR: &str = "osprey7293tern";
 const AS_FIRST_OPERATOR: &str = "export OPERATOR=osprey7293tern";
 
+/// Each command of `[faults]`, and what it does to the file that marks a node as down.
+const FAULT_COMMANDS: [(&str, &str); 5] = [
+    ("kill", "touch"),
+    ("stop", "touch"),
+    ("start", "rm -f"),
+    ("pause", "touch"),
+    ("resume", "rm -f"),
+];
+
 const QUEUE: &str = r#"
 [operations]
 enqueue = { request = "POST /jobs/push", body = "{value}" }
@@ -64,8 +73,8 @@ impl Data {
 
 /// A linearizable cluster of three mock nodes, with the store file `running.toml`.
 ///
-/// Its fault commands append a line such as `pause n1` to `faults.log`. A node that is killed, paused
-/// or cut off closes its connections without an answer.
+/// Its fault commands append a line such as `pause n1` to `faults.log`. A node that is down or
+/// paused closes its connections without an answer.
 struct Cluster {
     machine: Machine,
     data: Arc<Mutex<Data>>,
@@ -91,17 +100,14 @@ impl Cluster {
             });
         }
         let addresses: Vec<String> = addresses.iter().map(SocketAddr::to_string).collect();
-        let faults =
-            [("kill", "touch"), ("start", "rm -f"), ("pause", "touch"), ("resume", "rm -f")].map(
-                |(name, effect)| {
-                    let command = format!(
-                        "cd {}; {effect} {{node}}.down; echo {{env:OPERATOR}} >{name}.operator; \
+        let faults = FAULT_COMMANDS.map(|(name, effect)| {
+            let command = format!(
+                "cd {}; {effect} {{node}}.down; echo {{env:OPERATOR}} >{name}.operator; \
                  echo {name} {{node}} >>faults.log",
-                        machine.dir.path().display()
-                    );
-                    format!("faults.{name} = '{command}'\n")
-                },
+                machine.dir.path().display()
             );
+            format!("faults.{name} = '{command}'\n")
+        });
         machine
             .write("running.toml", format!("nodes = {addresses:?}\n{}{fields}", faults.concat()));
         Some(Cluster { machine, data })
@@ -177,11 +183,12 @@ fn a_schedule_touches_only_the_nodes_that_it_names() {
 
 #[test]
 fn only_the_requested_kinds_of_fault_are_injected() {
-    let Some(commands) = commands_run_by("--nemesis pause --nemesis-interval 300ms") else {
+    // The store file has `kill` too, but a graceful restart must not lead to it.
+    let Some(commands) = commands_run_by("--nemesis restart --nemesis-interval 300ms") else {
         return;
     };
     let kinds: BTreeSet<&str> = commands.iter().filter_map(|line| line.split(' ').next()).collect();
-    assert_eq!(kinds, ["pause", "resume"].into());
+    assert_eq!(kinds, ["start", "stop"].into());
 }
 
 #[test]
