@@ -5,6 +5,7 @@ use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::{Component, Path};
 
+use rashomon_harness::text_file;
 use rashomon_report::terminal::one_line;
 
 /// The first line of a scenario that `shrink` wrote.
@@ -79,6 +80,21 @@ impl OutputKind {
     pub fn check(self, path: &Path) -> io::Result<()> {
         self.overwrite_error(path).map_or(Ok(()), |refusal| Err(already_exists_error(refusal)))
     }
+
+    /// Writes `contents` to `path`. Fails if that must not be overwritten, and never leaves a part.
+    pub fn write(self, path: &Path, contents: impl AsRef<[u8]>) -> io::Result<()> {
+        self.check(path).and_then(|()| text_file::replace(path, contents))
+    }
+
+    /// Removes an earlier output of this kind at `path`, so that it cannot pass for that of a command
+    /// which ends without one. Anything else there is left for [`Self::write`] to report.
+    pub fn remove_earlier(self, path: &Path) -> io::Result<()> {
+        let is_file = fs::symlink_metadata(path).is_ok_and(|file| file.is_file());
+        match (is_file && self.may_replace(path)).then(|| fs::remove_file(path)) {
+            Some(Err(error)) if error.kind() != io::ErrorKind::NotFound => Err(error),
+            _ => Ok(()),
+        }
+    }
 }
 
 /// Returns an error message if `path` is a symlink, or a non-empty file that is not of this `kind`.
@@ -90,11 +106,8 @@ pub fn overwrite_error(
     is_of_kind: impl FnOnce() -> bool,
 ) -> Option<String> {
     let file = fs::symlink_metadata(path).ok()?;
-    let is_stream = ["/dev/stdout", "/dev/stderr", "/dev/fd", "/proc/self/fd"]
-        .iter()
-        .any(|it| path.starts_with(it));
     let shown = one_line(path.display());
-    if file.is_symlink() && !is_stream {
+    if file.is_symlink() && !text_file::is_stream(path) {
         return Some(format!("{shown} is a symbolic link; name another file, or remove it"));
     }
     (file.is_file() && file.len() > 0 && !is_of_kind())

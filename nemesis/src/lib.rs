@@ -68,7 +68,8 @@ pub use language::schedule::{Schedule, Scope, Step, Trigger};
 pub use language::syntax::{ParseError, TextDuration};
 pub use language::wait::{Event, Wait};
 pub use os::journal::{
-    CleanupJournal, HealError, Identity, JournalEntry, JournalError, MARK, Resource, heal,
+    CleanupJournal, HealError, HealingCommand, Identity, JournalEntry, JournalError, MARK,
+    Resource, heal, heal_with,
 };
 pub use os::memory::{memory_of, own_memory};
 pub use os::process::{Launch, NodeProcess, ProcessError};

@@ -40,7 +40,6 @@ pub mod terminal;
 pub mod topics;
 mod wording;
 
-use std::fs;
 use std::io;
 
 use rashomon_harness::format1::with_old_names;
@@ -69,11 +68,8 @@ pub fn save(judged: &Judged, directory: &RunDir) -> Result<(), SaveError> {
     let operations = html::Operations::of_run(&judged.history, &judged.results);
     let page = html::render(&judged.results, &operations.with_messages(directory));
     for (path, contents) in [(directory.results(), json), (directory.report(), page.into())] {
-        if let Err(error) = fs::write(&path, contents) {
-            // Remove the partial file, which would make the run look corrupt.
-            let _ = fs::remove_file(&path);
-            return Err(SaveError(path.display().to_string(), error));
-        }
+        let replaced = rashomon_harness::text_file::replace(&path, contents);
+        replaced.map_err(|error| SaveError(path.display().to_string(), error))?;
     }
     Ok(())
 }

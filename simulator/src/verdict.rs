@@ -233,7 +233,12 @@ impl CheckedRun {
     /// If a file cannot be written. The error names the file.
     pub fn write(&mut self, parent: &Path) -> Result<RunDir, WriteError> {
         let plan = &self.judged.results.plan;
-        let name = format!("sim-{}-{}-{}", plan.store, plan.workload, plan.seed);
+        let name = format!(
+            "sim-{}-{}-{}",
+            RunDir::name_of_store(&plan.store),
+            plan.workload.name,
+            plan.seed
+        );
         let directory = RunDir::create(parent, &name, SystemTime::now());
         let directory =
             directory.map_err(|error| WriteError(parent.display().to_string(), error))?;

@@ -1,6 +1,5 @@
 //! `rashomon compare`: runs one plan against several stores.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
@@ -13,6 +12,7 @@ use rashomon_harness::plan::{self, Capabilities, Nemesis, Plan, check_schedule, 
 use rashomon_harness::run::Runner;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::shell::quote;
+use rashomon_harness::text_file;
 use rashomon_harness::version::Versioned;
 use rashomon_harness::workload::WorkloadName;
 use rashomon_nemesis::{FaultKind, FaultKinds, FaultPlan, Schedule};
@@ -84,7 +84,7 @@ pub(super) fn run(arguments: &CompareArguments) -> Exit {
     let Resolved { shared, stores, candidates, capabilities, schedule, .. } = &resolved;
     let systems: Vec<_> = stores.iter().map(|store| &*store.0).collect();
     let needs_disks = shared.schedule.clone().is_some_and(|it| FaultPlan::Given(it).needs_disks());
-    if let Some(exit) = enter_sandbox(&systems, needs_disks) {
+    if let Some(exit) = enter_sandbox(&systems, needs_disks, &arguments.out) {
         return exit;
     }
     if schedule.is_some() && arguments.options.plan.nemesis.iter().any(|kinds| kinds != "none") {
@@ -270,8 +270,9 @@ fn run_comparison(arguments: &CompareArguments, resolved: &Resolved) -> Result<E
     // With `--json`, the text goes to standard error, which may not be a terminal.
     let look = if arguments.json { plain_look() } else { look() };
     let mut text = format_comparison(&comparison, &look);
-    let saved = fs::write(data, format!("{:#}", with_old_names(&Versioned::new(&comparison))))
-        .and_then(|()| fs::write(&page, render(&comparison, place)));
+    let saved =
+        text_file::replace(&data, format!("{:#}", with_old_names(&Versioned::new(&comparison))))
+            .and_then(|()| text_file::replace(&page, render(&comparison, place)));
     match saved {
         Ok(()) if look.detail == Detail::Quiet => {}
         Ok(()) => text += look.labelled_command("report", &page.display().to_string()),
@@ -302,11 +303,13 @@ fn run_on_real_processes(
     let (mut summaries, mut worst) = (Vec::new(), Exit::Valid);
     let planned = shared.runs * stores.len() as u64 * (1 + u64::from(*has_contention));
     let progress = RunCounter::begin(planned, place);
-    for ((store, candidate), capabilities) in stores.iter().zip(candidates).zip(capabilities) {
+    let names = RunDir::distinct_names(candidates.iter().map(|candidate| &*candidate.profile.name));
+    for (((store, candidate), capabilities), name) in
+        stores.iter().zip(candidates).zip(capabilities).zip(names)
+    {
         let mut summary = StoreSummary::new(candidate, shared.workload);
         for seed in shared.seeds().take_while(|_| !*stop.borrow()) {
-            let name = RunDir::file_name(&candidate.profile.name);
-            let name = if shared.runs == 1 { name } else { format!("{name}-{seed}") };
+            let name = if shared.runs == 1 { name.clone() } else { format!("{name}-{seed}") };
             let run = |plan: Plan, suffix: &str| {
                 let directory = RunDir::open(place.join(name.clone() + suffix));
                 let runner = Runner::new(&*store.0, &plan)

@@ -43,11 +43,11 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use clap::error::ErrorKind;
-use clap::{Arg, CommandFactory, FromArgMatches, Parser, Subcommand};
+use clap::{Arg, ArgMatches, CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
 use rashomon_harness::campaign::{Shard, ShardError};
 use rashomon_harness::format1;
-use rashomon_harness::system::redaction::{redact, redact_json};
+use rashomon_harness::system::redaction::{redact_json, redact_output};
 use rashomon_harness::version::{self, Versioned};
 use rashomon_nemesis::shortage::{WANTED_OPEN_FILES, raise_open_file_limit};
 use rashomon_report::terminal::{Detail, Look, Styled, one_line, printable};
@@ -69,6 +69,9 @@ const VERSION: &str = env!("RASHOMON_VERSION");
 struct Arguments {
     #[command(subcommand)]
     command: Command,
+    /// The `--junit` of the command, if it has one.
+    #[arg(skip)]
+    junit: Option<PathBuf>,
     #[command(flatten)]
     verbosity: Verbosity,
 }
@@ -140,6 +143,12 @@ pub fn run() -> Exit {
         (_, true) => Detail::Verbose,
         _ => Detail::Normal,
     });
+    if let Some(path) = &arguments.junit
+        && let Err(error) = OutputKind::Junit.remove_earlier(path)
+    {
+        print_stderr!("error: cannot replace {}: {error}", path.display());
+        return Exit::Infrastructure;
+    }
     let exit = match arguments.command {
         Command::Test(arguments) => test::run(&arguments),
         Command::Init(arguments) => setup::init::run(&arguments),
@@ -281,7 +290,7 @@ fn parse_check(words: &[OsString]) -> Option<Arguments> {
     words.get(1).filter(|name| *name == "check")?;
     let check = check::CheckArguments::augment_args(clap::Command::new("check"));
     let parser = Verbosity::augment_args(clap::Command::new("rashomon")).subcommand(check);
-    Arguments::from_arg_matches(&parser.try_get_matches_from(words).ok()?).ok()
+    arguments_of(&parser.try_get_matches_from(words).ok()?).ok()
 }
 
 /// Parses a full command line, including the program name, and the campaign file that it may name.
@@ -315,13 +324,19 @@ fn parse_arguments(words: impl Iterator<Item = OsString>) -> Result<Arguments, c
     }
     let name = matches.subcommand_name().unwrap_or_default();
     scope::check(name, &scope::given(&parser, &matches)).map_err(invalid)?;
-    Arguments::from_arg_matches(&matches)
+    arguments_of(&matches)
+}
+
+fn arguments_of(matches: &ArgMatches) -> Result<Arguments, clap::Error> {
+    let options = matches.subcommand().map(|(_, options)| options);
+    let junit = options.and_then(|options| options.try_get_one::<PathBuf>("junit").ok()?).cloned();
+    Ok(Arguments { junit, ..Arguments::from_arg_matches(matches)? })
 }
 
 /// Prints help or a usage error. The error of a store file may quote a secret.
 fn print_parse_error(error: &clap::Error) {
     let text = error.to_string();
-    if error.use_stderr() && redact(&text) != text {
+    if error.use_stderr() && redact_output(&text) != text {
         write_stderr(&text);
     } else {
         // Ignore a closed pipe while printing help.
@@ -331,7 +346,7 @@ fn print_parse_error(error: &clap::Error) {
 
 /// Returns the characters to write for `text`. Secrets are hidden, and a string is escaped.
 fn for_display(text: impl Into<Styled>) -> String {
-    redact(&text.into().into_ansi())
+    redact_output(&text.into().into_ansi())
 }
 
 /// Writes `text` to standard error, ignoring write errors.

@@ -59,7 +59,7 @@ pub(super) fn run(arguments: &TestArguments) -> Exit {
         Err(error) => return fail(Exit::Usage, &*error),
     };
     // Entering the sandbox re-executes the command, so anything printed earlier would appear twice.
-    if let Some(exit) = enter_sandbox(&[&*store.0], plan.faults.needs_disks()) {
+    if let Some(exit) = enter_sandbox(&[&*store.0], plan.faults.needs_disks(), &output.out) {
         return exit;
     }
     notes.iter().for_each(|note| print_stderr!("note: {note}"));

@@ -68,13 +68,15 @@ pub(crate) fn simulate_all(
 ) -> Result<(Vec<StoreSummary>, Vec<Failure>), Failure> {
     let (mut summaries, mut unsaved) = (Vec::new(), Vec::new());
     let threads = thread::available_parallelism().map_or(1, usize::from);
-    for candidate in candidates {
+    let directory_names =
+        RunDir::distinct_names(candidates.iter().map(|candidate| &*candidate.profile.name));
+    for (candidate, directory_name) in candidates.iter().zip(directory_names) {
         let name = &candidate.profile.name;
         let store = Capabilities::of_profile(candidate.profile.clone(), candidate.nodes);
         let run = |seed: u64| {
             let mut unsaved = Vec::new();
             let place = place.filter(|_| seed == shared.seed);
-            let directory = |suffix| Some(place?.join(RunDir::file_name(name) + suffix));
+            let directory = |suffix| Some(place?.join(directory_name.clone() + suffix));
             let mut simulate = |plan: &Plan, suffix| {
                 let mut run = run_tuned_plan(&Stores, plan, tuning)
                     .map_err(|error| format!("{name}: {error}"))?;

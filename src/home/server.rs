@@ -2,12 +2,13 @@
 //! files.
 //!
 //! It listens on 127.0.0.1 by default, never modifies a run, and serves nothing outside its
-//! directory. To prevent DNS rebinding, it responds only to requests for `localhost` or for the
+//! directory. Other users of the machine can connect too, so every path starts with a random token.
+//! To prevent DNS rebinding, it responds only to requests for `localhost` or for the
 //! host that it listens on.
 
 use std::convert::Infallible;
 use std::fs;
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 use std::path::{Component, Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -58,30 +59,24 @@ impl ServerState {
     }
 }
 
-/// Serves `root` on 127.0.0.1 until the process exits. Calls `listening` with the port first.
-///
-/// # Errors
-/// Fails if the port cannot be bound.
-pub async fn serve(root: &Path, port: u16, listening: impl FnOnce(u16)) -> std::io::Result<()> {
-    serve_on(root, "127.0.0.1", port, |address| listening(address.port())).await
-}
-
-/// Like [`serve`], on a given host name or address. Calls `listening` with the address first.
+/// Serves `root` on a host name or address until the process exits. Calls `listening` with the URL of
+/// the home page first.
 ///
 /// # Errors
 /// Fails if the host is unknown or the address cannot be bound.
-pub async fn serve_on(
+pub async fn serve(
     root: &Path,
     host: &str,
     port: u16,
-    listening: impl FnOnce(SocketAddr),
+    listening: impl FnOnce(&str),
 ) -> std::io::Result<()> {
     let root = fs::canonicalize(root)?;
     let listener = TcpListener::bind((host, port)).await.map_err(|error| {
         std::io::Error::new(error.kind(), format!("cannot listen on {host}, port {port}: {error}"))
     })?;
     let address = listener.local_addr()?;
-    listening(address);
+    let token: Arc<str> = format!("{:032x}", rand::random::<u128>()).into();
+    listening(&format!("http://{address}/{token}/"));
     let bound = BoundHost { name: host.into(), address: address.ip() };
     let (updates, _) = broadcast::channel(64);
     let index = Arc::new(Mutex::new(Index::open(&root)));
@@ -90,12 +85,32 @@ pub async fn serve_on(
     let pages = Router::new()
         .route("/", get(serve_home_page))
         .route("/-/news", get(stream_updates))
-        .fallback(get(serve_file));
-    axum::serve(
-        listener,
-        pages.layer(from_fn_with_state(bound, check_host_and_add_headers)).with_state(shared),
-    )
-    .await
+        .fallback(get(serve_file))
+        .with_state(shared);
+    // The pages have their own router, because a layer runs after the route is chosen.
+    let guarded = Router::new()
+        .fallback_service(pages)
+        .layer(from_fn_with_state(token, check_and_remove_token))
+        .layer(from_fn_with_state(bound, check_host_and_add_headers));
+    axum::serve(listener, guarded).await
+}
+
+/// Rejects a request whose path does not start with `token`, and passes on the rest of any other.
+async fn check_and_remove_token(
+    State(token): State<Arc<str>>,
+    mut request: Request,
+    next: Next,
+) -> Response {
+    let rest = request.uri().path().strip_prefix('/').and_then(|path| path.strip_prefix(&*token));
+    match rest.map(|rest| (rest.is_empty(), rest.parse::<Uri>())) {
+        Some((true, _)) => Redirect::temporary(&with_trailing_slash(&token)).into_response(),
+        Some((_, Ok(uri))) if uri.path().starts_with('/') && uri.authority().is_none() => {
+            *request.uri_mut() = uri;
+            next.run(request).await
+        }
+        _ => (StatusCode::FORBIDDEN, "open the whole address that `rashomon serve` printed\n")
+            .into_response(),
+    }
 }
 
 async fn poll_for_changes(shared: ServerState) {
@@ -229,10 +244,9 @@ async fn serve_file(State(shared): State<ServerState>, uri: Uri) -> Response {
     }
 }
 
-/// Appends a slash to `path`. Also removes a leading `//` or `/\`, which a browser would treat as
-/// the start of another host name.
+/// Returns the relative URL that leads from `path` to the same path with a final slash.
 fn with_trailing_slash(path: &str) -> String {
-    format!("/{}/", path.trim_start_matches('/').replace('\\', "%5C"))
+    format!("./{}/", path.rsplit('/').next().unwrap_or_default().replace('\\', "%5C"))
 }
 
 /// Renders the file listing of `directory`.
@@ -329,7 +343,7 @@ mod tests {
     fn no_redirect_leads_to_another_host() {
         assert_eq!(
             ["/a", "//a", "///a/b", "/\\a"].map(with_trailing_slash),
-            ["/a/", "/a/", "/a/b/", "/%5Ca/"]
+            ["./a/", "./a/", "./b/", "./%5Ca/"]
         );
     }
 

@@ -53,7 +53,7 @@ pub fn write(root: &Path, site: &Path) -> io::Result<usize> {
                 {
                     return Err(output::already_exists_error(refusal));
                 }
-                fs::copy(file, copy)?;
+                rashomon_harness::text_file::replace(&copy, fs::read(file)?)?;
             }
         }
     }
@@ -61,9 +61,8 @@ pub fn write(root: &Path, site: &Path) -> io::Result<usize> {
     for name in home.campaigns.iter().map(|campaign| &campaign.run) {
         let Some(summary) = summaries::page(&root.join(name)) else { continue };
         let file = site.join(name).join(summaries::PAGE_NAME);
-        OutputKind::Page.check(&file)?;
-        fs::write(file, summary)?;
+        OutputKind::Page.write(&file, summary)?;
     }
-    fs::write(page, render(&home, false))?;
+    OutputKind::Page.write(&page, render(&home, false))?;
     Ok(home.runs.len())
 }

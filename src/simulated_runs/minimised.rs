@@ -60,8 +60,7 @@ fn save(
     directory: &Path,
 ) -> io::Result<()> {
     output::create_directory_inside(directory, DIRECTORY)?;
-    let writer = std::process::id().to_string();
     let text = ScenarioFile::text(scenario);
-    text_file::replace(file, &writer, text.as_bytes())?;
-    text_file::replace(&file.with_extension("json"), &writer, &serde_json::to_vec_pretty(result)?)
+    text_file::replace(file, text)?;
+    text_file::replace(&file.with_extension("json"), serde_json::to_vec_pretty(result)?)
 }

@@ -14,7 +14,6 @@ use rashomon_harness::campaign::{
 use rashomon_harness::hunt::{Entry, is_hunt};
 use rashomon_harness::pool;
 use rashomon_harness::run::ObservedDelays;
-use rashomon_harness::system::redaction::overwrite_in_killed_runs;
 use rashomon_harness::triage::{KnownIssues, Line, Ordinary};
 
 use super::jobs::{Job, JobKind, build_live_run_plan};
@@ -97,9 +96,6 @@ impl<'a> CampaignExecutor<'a> {
         let directories = [self.directory.to_owned()];
         earlier.iter_mut().for_each(|line| self.known.waive(line, &directories));
         let observer = self.environment.observer;
-        for failure in overwrite_in_killed_runs(self.directory) {
-            observer.save_failed(&failure);
-        }
         let key = |slot: &Slot| (&plan.parts[slot.part].cell, slot.seed, slot.round);
         // The directory may also hold the records of other shards.
         let done: BTreeMap<(&Cell, u64, u32), &Record> = lines_of_shard(plan, shard, &earlier)

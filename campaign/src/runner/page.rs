@@ -38,7 +38,7 @@ pub fn write_page(
     OutputKind::Page.check(&path)?;
     update_entries_file(&directory.join(APPLIED_ISSUES_FILE), &[stored.known.text()], None)?;
     let page = render_page(directory, view, stored, stage);
-    text_file::replace(&path, &std::process::id().to_string(), page.as_bytes())?;
+    text_file::replace(&path, page)?;
     Ok(path)
 }
 

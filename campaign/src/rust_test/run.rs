@@ -15,6 +15,7 @@ use tokio::sync::watch;
 use super::commands::{Commands, VARIABLE};
 use super::options::TestOptions;
 use super::summary::summarise;
+use crate::output::OutputKind;
 use crate::runner::{Campaign, Environment, Failure, Observer};
 
 /// A test, without the type of its nodes.
@@ -44,6 +45,7 @@ pub(super) fn run(test: Invocation) -> Result<(Ending, String), Failure> {
     options.add(&overrides).map_err(|error| format!("{VARIABLE}: {error}"))?;
     let commands = Commands::new(test.command, &overrides, test.is_simulated)?;
     let arguments = options.arguments()?;
+    arguments.junit.iter().try_for_each(|path| OutputKind::Junit.remove_earlier(path))?;
     let mut properties = Properties::default();
     properties.has_unstated_clocks = arguments.plan.clocks.is_none();
     let of_store = commands.clone();
@@ -58,7 +60,9 @@ pub(super) fn run(test: Invocation) -> Result<(Ending, String), Failure> {
 
     let parent = arguments.out.clone().unwrap_or_else(default_parent);
     let failed = |error| format!("cannot create a directory in {}: {error}", parent.display());
-    let directory = RunDir::create(&parent, &store.name(), SystemTime::now()).map_err(failed)?;
+    let directory =
+        RunDir::create(&parent, &RunDir::name_of_store(&store.name()), SystemTime::now())
+            .map_err(failed)?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     let (_never_stops, stop) = watch::channel(false);
     let environment =

@@ -9,7 +9,7 @@ use rashomon_harness::facts::{Warning, WarningKind};
 use rashomon_harness::figures::{count, many};
 use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_harness::system::redaction::redact;
+use rashomon_harness::system::redaction::redact_output;
 use rashomon_harness::triage::Evidence;
 use rashomon_report::campaign as report;
 use rashomon_report::finding::last_distinct_lines;
@@ -96,7 +96,7 @@ pub(super) fn summarise(
     parts.push(for_display(view.to_styled(&Look { detail, ..Look::default() })) + &ending);
     if let Some(path) = &arguments.junit {
         let text = report::junit_with_verdict(&stored.runs(), verdict, &view.sentence);
-        if let Err(error) = OutputKind::Junit.check(path).and_then(|()| fs::write(path, text)) {
+        if let Err(error) = OutputKind::Junit.write(path, text) {
             parts.push(format!("error: cannot write {}: {error}", path.display()));
             verdict = verdict.max(Ending::Unknown);
         }
@@ -141,5 +141,5 @@ fn warn_past_capture(store: &str, triaged: &Triaged) {
 }
 
 fn for_display(text: impl Into<Styled>) -> String {
-    redact(&text.into().into_ansi())
+    redact_output(&text.into().into_ansi())
 }

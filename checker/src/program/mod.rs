@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{Pid, Signal, kill_process_group};
 
-pub use standard_error::StandardError;
+pub use standard_error::{LimitedLog, Log, StandardError};
 
 /// Timeout for each response.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -62,15 +62,15 @@ pub struct Program {
 
 impl Program {
     /// Runs `command` with the shell in `directory`. Error messages refer to it as "the `role`
-    /// program". Its standard error is appended to the file `log`, if any, up to 64 MiB.
+    /// program". Its standard error goes to `log`, if any.
     ///
     /// # Errors
-    /// When the shell cannot be started, or the file cannot be created.
+    /// When the shell cannot be started.
     pub fn start(
         role: &str,
         command: &str,
         directory: &Path,
-        log: Option<&Path>,
+        log: Option<Log>,
     ) -> Result<Self, ProgramError> {
         let title = format!("the {role} program `{command}`");
         let start = || -> io::Result<Self> {

@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io::{self, ErrorKind, PipeReader, PipeWriter, Read, Write};
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::thread;
+use std::{fmt, thread};
 
 use rustix::event::{PollFd, PollFlags, poll};
 
@@ -17,28 +17,37 @@ const TAIL_BYTES: usize = 16 << 10;
 /// cannot block the caller.
 const MAX_READS: usize = 16;
 
-/// The standard error of one program. Several programs may share a log file.
+/// The writer that receives a program's standard error.
+pub type Log = Box<dyn Write + Send>;
+
+/// A log file that stops growing at 64 MiB. Several programs may share it.
 #[derive(Debug)]
+pub struct LimitedLog(File);
+
+/// The standard error of one program.
 pub struct StandardError(Arc<Capture>);
 
-#[derive(Debug)]
 struct Capture {
     pipe: PipeReader,
-    log: Option<File>,
-    tail: Mutex<Vec<u8>>,
+    output: Mutex<Output>,
+}
+
+struct Output {
+    log: Option<Log>,
+    tail: Vec<u8>,
 }
 
 impl StandardError {
-    /// Starts a thread that captures everything written to the returned pipe, and appends it to the
-    /// file `log`, if any. The thread ends when the pipe is closed.
+    /// Starts a thread that captures everything written to the returned pipe, and passes it on to
+    /// `log`, if any. The thread ends when the pipe is closed.
     ///
     /// # Errors
-    /// When the file, the pipe or the thread cannot be created.
-    pub fn capture(log: Option<&Path>) -> io::Result<(Self, PipeWriter)> {
-        let log = log.map(|path| File::options().append(true).create(true).open(path));
+    /// When the pipe or the thread cannot be created.
+    pub fn capture(log: Option<Log>) -> io::Result<(Self, PipeWriter)> {
         let (pipe, writer) = io::pipe()?;
         rustix::io::ioctl_fionbio(&pipe, true)?;
-        let capture = Arc::new(Capture { pipe, log: log.transpose()?, tail: Mutex::default() });
+        let capture =
+            Arc::new(Capture { pipe, output: Mutex::new(Output { log, tail: Vec::new() }) });
         let shared = capture.clone();
         thread::Builder::new().stack_size(256 << 10).spawn(move || {
             while shared.read_available() {
@@ -49,10 +58,21 @@ impl StandardError {
         Ok((StandardError(capture), writer))
     }
 
+    /// Passes on to the log what the program has written so far.
+    pub fn catch_up(&self) {
+        self.0.read_available();
+    }
+
     /// Returns the end of what the program has written so far.
     pub fn tail(&self) -> String {
-        self.0.read_available();
-        String::from_utf8_lossy(&self.0.lock_tail()).into_owned()
+        self.catch_up();
+        String::from_utf8_lossy(&self.0.lock_output().tail).into_owned()
+    }
+}
+
+impl fmt::Debug for StandardError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("StandardError").finish_non_exhaustive()
     }
 }
 
@@ -64,16 +84,21 @@ impl Drop for StandardError {
 }
 
 impl Capture {
-    fn lock_tail(&self) -> MutexGuard<'_, Vec<u8>> {
-        self.tail.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock_output(&self) -> MutexGuard<'_, Output> {
+        self.output.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Saves the output that is in the pipe. Returns `false` if the pipe is closed.
     fn read_available(&self) -> bool {
-        let (mut tail, mut buffer) = (self.lock_tail(), [0; TAIL_BYTES]);
+        let Output { log, tail } = &mut *self.lock_output();
+        let mut buffer = [0; TAIL_BYTES];
         for _ in 0..MAX_READS {
             let output = match (&self.pipe).read(&mut buffer) {
-                Ok(0) => return false,
+                Ok(0) => {
+                    // The log may hold back its last bytes until it is dropped.
+                    *log = None;
+                    return false;
+                }
                 Ok(count) => &buffer[..count],
                 Err(error) => {
                     return matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted);
@@ -82,26 +107,43 @@ impl Capture {
             tail.extend_from_slice(output);
             let excess = tail.len().saturating_sub(TAIL_BYTES);
             tail.drain(..excess);
-            if let Some(log) = &self.log {
+            if let Some(log) = log {
                 // A full disk must not stop the program.
-                let _ = append_within_limit(log, output);
+                let _ = log.write_all(output);
             }
         }
         true
     }
 }
 
-/// Appends as much of `output` as [`MAX_LOG_BYTES`] allows. A full log ends with a notice.
-fn append_within_limit(mut log: &File, output: &[u8]) -> io::Result<()> {
-    static APPENDING: Mutex<()> = Mutex::new(());
-    let _guard = APPENDING.lock().unwrap_or_else(PoisonError::into_inner);
-    match MAX_LOG_BYTES.saturating_sub(log.metadata()?.len()) as usize {
-        0 => Ok(()),
-        room if output.len() < room => log.write_all(output),
-        room => {
-            log.write_all(&output[..room])?;
-            writeln!(log, "\n[output after {} MiB is not saved]", MAX_LOG_BYTES >> 20)
+impl LimitedLog {
+    /// Opens or creates the file at `path`.
+    ///
+    /// # Errors
+    /// When that fails.
+    pub fn open(path: &Path) -> io::Result<Self> {
+        File::options().append(true).create(true).open(path).map(LimitedLog)
+    }
+}
+
+impl Write for LimitedLog {
+    /// Appends as much of `output` as the limit allows. A full log ends with a notice.
+    fn write(&mut self, output: &[u8]) -> io::Result<usize> {
+        static APPENDING: Mutex<()> = Mutex::new(());
+        let _guard = APPENDING.lock().unwrap_or_else(PoisonError::into_inner);
+        match MAX_LOG_BYTES.saturating_sub(self.0.metadata()?.len()) as usize {
+            0 => {}
+            room if output.len() < room => self.0.write_all(output)?,
+            room => {
+                self.0.write_all(&output[..room])?;
+                writeln!(self.0, "\n[output after {} MiB is not saved]", MAX_LOG_BYTES >> 20)?;
+            }
         }
+        Ok(output.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
     }
 }
 
@@ -114,7 +156,8 @@ mod tests {
         let log = tempfile::NamedTempFile::new().unwrap();
         log.as_file().set_len(MAX_LOG_BYTES - 100_000).unwrap();
         for program in ["first", "second"] {
-            let (errors, mut pipe) = StandardError::capture(Some(log.path())).unwrap();
+            let limited = Box::new(LimitedLog::open(log.path()).unwrap());
+            let (errors, mut pipe) = StandardError::capture(Some(limited)).unwrap();
             write!(pipe, "{}{program}", "x".repeat(300_000)).unwrap();
             let tail = errors.tail();
             assert_eq!((tail.len(), tail.trim_start_matches('x')), (TAIL_BYTES, program));

@@ -31,7 +31,7 @@ use crate::run_files::node_data::NodeDataDirs;
 use crate::run_files::recorder::{HistoryLost, Recorder};
 use crate::run_files::redaction::redact;
 use crate::run_files::run_dir::RunDir;
-use crate::system::{System, SystemError};
+use crate::system::{BoxFuture, System, SystemError};
 use crate::workload::commands::Commands;
 
 /// Time allowed for the cluster to shut down after a stop request, before it is killed.
@@ -189,7 +189,6 @@ async fn after_stop(stop: &mut watch::Receiver<bool>, grace: Duration) {
 }
 
 /// The final state of a run that got as far as recording a history.
-#[derive(Debug)]
 pub(crate) struct RecordedRun {
     pub(crate) recovery: Recovery,
     pub(crate) failure: Option<RunError>,
@@ -197,6 +196,7 @@ pub(crate) struct RecordedRun {
     pub(crate) findings: Findings,
     pub(crate) is_stopped_by_violation: bool,
     pub(crate) data: NodeDataDirs,
+    pub(crate) deletion_of_keys: Option<BoxFuture<'static, String>>,
     /// The parts of the plan that could not be tested on this store.
     pub(crate) notes: Vec<String>,
     /// The limits of a VALID verdict that need no warning.
@@ -340,11 +340,12 @@ pub(crate) async fn run_and_record(
         let _ = delay.save(directory);
     }
     let mut data = NodeDataDirs::default();
-    let mut final_finding = None;
+    let (mut final_finding, mut deletion_of_keys) = (None, None);
     if let Ok(mut cluster) = Arc::try_unwrap(cluster).map(RwLock::into_inner) {
         journal.collect_from_cluster(&*cluster);
         final_finding = cluster.final_finding(stalled);
         data.0 = cluster.leave_data();
+        deletion_of_keys = cluster.deletion_of_keys();
         // Dropping the future kills any process that is still running.
         tokio::select! {
             _ = tokio::time::timeout(limits.stop, cluster.stop()) => {}
@@ -385,6 +386,7 @@ pub(crate) async fn run_and_record(
         findings,
         is_stopped_by_violation,
         data,
+        deletion_of_keys,
         notes,
         caveats,
         figure,

@@ -26,10 +26,11 @@ use crate::plan::{Plan, PlanFile};
 use crate::results::{OperationLine, Results};
 use crate::run::ProbeLog;
 use crate::run::Recovery;
+use crate::run_files::inputs;
+use crate::run_files::redaction::redact;
 use crate::run_files::run_dir::RunDir;
 use crate::run_files::transcript::Transcript;
-use crate::run_files::{inputs, redaction};
-use crate::system::System;
+use crate::system::{System, SystemError};
 use crate::workload::commands::skipped_files_warning;
 
 /// After a stop request, the time allowed for the check in progress to finish. If it does not, a
@@ -221,7 +222,7 @@ impl<'a> Runner<'a> {
         control.has_unstated_clocks = Some(file.unstated_clocks);
         let saved = fs::create_dir_all(directory.path()).and_then(|()| file.write(directory));
         let inputs = inputs::Inputs::of(system, &[plan.workload]);
-        let secrets_warning = inputs.hide_inherited_secrets().err();
+        inputs.hide_secrets().map_err(|why| RunError::System(SystemError::Missing(why)))?;
         let saved = saved.and_then(|()| inputs::save_inputs(&inputs, directory));
         let inputs_warning = saved.map_err(RunnerError::Save)?;
         let (violation_sender, violation) = watch::channel(None);
@@ -238,7 +239,6 @@ impl<'a> Runner<'a> {
         let stop = control.stop.clone();
         let running = live::run_and_record(control, system, plan, directory, watcher, tally);
         let ending = transcript.enter(Box::pin(running)).await;
-        let mut overwritten = redaction::overwrite_in_run(directory);
         let mut transcript_saved = transcript.save_server(directory);
         let RecordedRun {
             recovery,
@@ -246,12 +246,18 @@ impl<'a> Runner<'a> {
             findings,
             is_stopped_by_violation,
             data,
+            deletion_of_keys,
             notes,
             caveats,
             figure,
             late_writes,
             probe,
         } = ending?.ok_or(RunnerError::Stopped)?;
+        if !directory.plan().exists() {
+            let deleted =
+                io::Error::new(io::ErrorKind::NotFound, "its directory was deleted during the run");
+            return Err(RunnerError::Save(deleted));
+        }
         // The check during the run has seen any outcomes that were discarded later.
         let is_corrected = findings.iter().any(|it| it.name.as_deref() == Some(DISCARDED_OUTCOMES));
         let checker_thread = checker_thread.filter(|_| !is_corrected);
@@ -270,14 +276,7 @@ impl<'a> Runner<'a> {
         if results.verdict == VerdictKind::Violation {
             results.figures.extend(decisive_responses(results, &transcript));
             results.figures.extend(data.save_to_run_dir(directory));
-            let in_data = redaction::overwrite_in_run(directory);
-            overwritten = in_data.map(|files| files + overwritten.unwrap_or(0));
         }
-        results.figures.extend(match overwritten {
-            Ok(0) => None,
-            Ok(_) => Some("secrets are hidden in the saved logs and data".into()),
-            Err(error) => Some(format!("logs or data may hold secrets: {error}")),
-        });
         // A long run waits without knowing whether a write is missing.
         let is_missing = has_provisional_violation(&results.guarantees);
         if let Some(outcome) = late_writes.filter(|outcome| outcome.have_appeared || is_missing) {
@@ -299,6 +298,9 @@ impl<'a> Runner<'a> {
                 |caveat: &String| Note { kind: NoteKind::Caveat, text: caveat }.to_string();
             results.figures.extend(caveats.iter().map(as_figure));
             results.figures.extend(figure);
+            if let Some(deletion) = deletion_of_keys {
+                results.figures.push(redact(&deletion.await));
+            }
             let missed = missed_failover(system, results, &judged.history, file.awaits_failovers);
             results
                 .figures
@@ -308,9 +310,7 @@ impl<'a> Runner<'a> {
         let skipped_files = commands.as_deref().and_then(skipped_files_warning);
         let responses = error_responses_message(&judged.history, &results.coverage);
         for warning in
-            [inputs_warning, secrets_warning, skipped_files, system.unused_setting(), responses]
-                .iter()
-                .flatten()
+            [inputs_warning, skipped_files, system.unused_setting(), responses].iter().flatten()
         {
             results.add_warning(warning);
         }

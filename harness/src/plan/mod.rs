@@ -88,7 +88,7 @@ pub struct Plan {
 
 /// Splits a store string such as `store.toml:@name=orders` into the part that the user gave and the
 /// store's name. Returns `None` unless the string refers to a store file and ends with such a name.
-fn split_store_name(store: &str) -> Option<(&str, &str)> {
+pub(crate) fn split_store_name(store: &str) -> Option<(&str, &str)> {
     let is_file = store.split(':').any(crate::text::text_file::is_toml);
     let (store, name) = store.rsplit_once(Plan::NAME_SETTING)?;
     let store = store.strip_suffix([':', ','])?;

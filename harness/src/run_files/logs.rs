@@ -1,7 +1,6 @@
 //! Timestamps the nodes' log lines, and records the wall-clock start time of a run.
 //!
-//! Nodes write directly to their log files, so no fault or crash can lose a line in transit. The
-//! run polls each log's length and, whenever it has grown, appends a line with the time in
+//! The run polls each log's length and, whenever it has grown, appends a line with the time in
 //! nanoseconds and the length in bytes to `log.times`.
 
 use std::collections::BTreeMap;
@@ -29,7 +28,7 @@ const SEARCHED_BYTES: u64 = 8 << 20;
 const SEARCHED_LINE_BYTES: usize = 600;
 
 const LOG_FILE: &str = "log";
-pub(super) const TIMES_FILE: &str = "log.times";
+const TIMES_FILE: &str = "log.times";
 const START_FILE: &str = "start.json";
 
 #[derive(Serialize, Deserialize)]

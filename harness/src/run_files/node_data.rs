@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use crate::facts::NODE_DATA_NOTE;
 use rashomon_nemesis::Node;
 
-use super::redaction::is_secret_file;
+use super::redaction::{Masked, is_secret_file};
 use super::run_dir::RunDir;
 
 /// Maximum data kept per node, in bytes. Blocks of zeros are stored as holes and do not count.
@@ -187,16 +187,16 @@ fn is_private_key(path: &Path, size: u64) -> bool {
     size <= 64 << 10 && fs::read_to_string(path).is_ok_and(|it| it.contains("PRIVATE KEY-----"))
 }
 
-/// Copies a file as a sparse file, skipping blocks of zeros. Returns the number of bytes written,
-/// or `None` if it would exceed `budget`.
+/// Copies a file as a sparse file, skipping blocks of zeros, and hides its secrets. Returns the number
+/// of bytes written, or `None` if it would exceed `budget`.
 fn copy_file(source: &Path, target: &Path, budget: u64) -> io::Result<Option<u64>> {
-    let (mut source, mut target) = (File::open(source)?, File::create_new(target)?);
+    let (mut source, mut target) = (File::open(source)?, Masked::data(File::create_new(target)?));
     let (mut block, zeros, mut written) = (vec![0; BLOCK_BYTES], vec![0; BLOCK_BYTES], 0);
     loop {
         match source.read(&mut block)? {
             0 => break,
             count if block[..count] == zeros[..count] => {
-                target.seek(SeekFrom::Current(count as i64))?;
+                target.finish()?.seek(SeekFrom::Current(count as i64))?;
             }
             count if written + count as u64 > budget => return Ok(None),
             count => {
@@ -205,7 +205,7 @@ fn copy_file(source: &Path, target: &Path, budget: u64) -> io::Result<Option<u64
             }
         }
     }
-    target.set_len(source.stream_position()?)?;
+    target.finish()?.set_len(source.stream_position()?)?;
     Ok(Some(written))
 }
 

@@ -7,7 +7,7 @@ use std::time::SystemTime;
 
 use rashomon_checker::history::Rotated;
 
-use crate::plan::Plan;
+use crate::plan::{Plan, split_store_name};
 
 #[doc(hidden)]
 pub use crate::deprecated::renamed::run_dir::*;
@@ -15,6 +15,9 @@ pub use crate::deprecated::renamed::run_dir::*;
 /// Name of the subdirectory of a run that holds node traces.
 #[doc(hidden)]
 pub const TRACES: &str = "trace";
+
+/// Maximum length of a store's part in the name of a directory.
+const MAX_STORE_NAME_CHARS: usize = 60;
 
 /// Formats a time as `2026-12-18T11:13:43.250Z`, the form that most logs use.
 #[doc(hidden)]
@@ -62,16 +65,31 @@ impl RunDir {
     /// # Errors
     /// See [`Self::create`].
     pub fn create_for(plan: &Plan, parent: &Path) -> io::Result<Self> {
-        // Shorten the store string, because it may be a path, and its settings may contain whole
-        // commands.
-        let path = plan.store.split(':').next().unwrap_or_default();
-        let store = &plan.store[path.rfind('/').map_or(0, |slash| slash + 1)..];
-        let store = store.rsplit_once(Plan::NAME_SETTING).map_or(store, |(_, name)| name);
-        let is_shown = |part: &&str| !part.starts_with("program=");
-        let store = Vec::from_iter(store.split([':', ',']).filter(is_shown)).join("-");
-        let store: String = store.chars().take(60).collect();
-        let name = format!("{store}-{}-{}", plan.workload.name, plan.seed);
+        let name =
+            format!("{}-{}-{}", Self::name_of_store(&plan.store), plan.workload.name, plan.seed);
         RunDir::create(parent, &name, SystemTime::now())
+    }
+
+    /// Returns the part of a directory's name that stands for `store`: the name that its file gives it,
+    /// or else its own. It has no settings, whose values may be private.
+    #[doc(hidden)]
+    pub fn name_of_store(store: &str) -> String {
+        let own = store.split(':').next().and_then(|path| path.rsplit('/').next());
+        let name = split_store_name(store).map(|(_, name)| name).or(own).unwrap_or_default();
+        Self::file_name(name).chars().take(MAX_STORE_NAME_CHARS).collect()
+    }
+
+    /// Returns a name for the directories of each of `stores`. Whatever is appended to them, they differ.
+    #[doc(hidden)]
+    pub fn distinct_names<'a>(stores: impl Iterator<Item = &'a str>) -> Vec<String> {
+        let names: Vec<String> = stores.map(Self::name_of_store).collect();
+        // Some file systems ignore case.
+        let starts =
+            |start: &String, name: &String| name.to_lowercase().starts_with(&start.to_lowercase());
+        if names.iter().all(|start| names.iter().filter(|name| starts(start, name)).count() == 1) {
+            return names;
+        }
+        (1..).zip(&names).map(|(number, name)| format!("{number}-{name}")).collect()
     }
 
     /// Points the link `latest` next to this directory at it again, if [`Self::create`] made both.
@@ -90,9 +108,12 @@ impl RunDir {
     /// such as `node --test`, fail on a dangling link.
     ///
     /// # Errors
-    /// Fails if the directory cannot be deleted.
+    /// Fails if the directory cannot be deleted, or its journal still lists something to clean up.
     #[doc(hidden)]
     pub fn remove(&self) -> io::Result<()> {
+        if self.leases().exists() {
+            return Err(io::Error::other("it has not been cleaned up; run `rashomon heal` first"));
+        }
         let latest = self.path.with_file_name("latest");
         if latest.read_link().is_ok_and(|target| target == Path::new(&self.name())) {
             let _ = fs::remove_file(latest);
@@ -201,12 +222,6 @@ pub fn runs_needing_cleanup(parent: &Path) -> Vec<RunDir> {
         .flat_map(|run| [vec![run.clone()], subdirectories(&run)]);
     let runs = candidates.flatten().map(RunDir::open);
     runs.filter(|directory| directory.leases().exists()).collect()
-}
-
-/// Returns the runs in `parent` that have no results, because they were killed or are in progress.
-pub(super) fn unfinished_runs(parent: &Path) -> Vec<RunDir> {
-    let runs = subdirectories(parent).into_iter().map(RunDir::open);
-    runs.filter(|run| is_run_name(&run.name()) && !run.results().exists()).collect()
 }
 
 /// Returns whether `path` is the directory of a run, a campaign or a hunt, or holds unpacked inputs.

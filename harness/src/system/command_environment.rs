@@ -49,6 +49,8 @@ pub trait ContactCounter: Send + Sync {
     }
 }
 
+type FindDenial = dyn Fn(&str) -> Option<String> + Send + Sync;
+
 /// The surroundings of the user's commands.
 #[derive(Clone, Default)]
 pub struct CommandEnvironment {
@@ -64,6 +66,10 @@ pub struct CommandEnvironment {
     pub embedded: Option<(Node, PathBuf)>,
     /// Tells which failures of commands inside nodes are not bugs.
     pub excuses: Option<Arc<FindExcuse>>,
+    /// Finds a write that confinement has denied in the output of a command inside a node.
+    pub denials: Option<Arc<FindDenial>>,
+    /// A directory for temporary files that vanishes with the run, even if that is killed.
+    pub temporary_directory: Option<PathBuf>,
     /// Observes the commands' contact with the store, where that is possible.
     pub contact: Option<Arc<dyn ContactCounter>>,
 }

@@ -711,6 +711,13 @@ pub trait Cluster: Send + Sync {
         Vec::new()
     }
 
+    /// Returns a future that deletes the run's keys from a store that outlives it, and says what became
+    /// of them. It is awaited after [`Cluster::stop`], and only if the run is valid.
+    #[doc(hidden)]
+    fn deletion_of_keys(&self) -> Option<BoxFuture<'static, String>> {
+        None
+    }
+
     /// Stops every node and cleans up.
     fn stop(self: Box<Self>) -> BoxFuture<'static, ()>;
 }

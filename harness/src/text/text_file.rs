@@ -3,6 +3,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, Write};
+use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 
 use rashomon_checker::history::read_text;
@@ -20,15 +21,30 @@ pub fn is_toml(name: &str) -> bool {
     name.rsplit_once('.').is_some_and(|(_, extension)| extension.eq_ignore_ascii_case("toml"))
 }
 
-/// Replaces `path` atomically by a rename, without following links. Concurrent writers must pass
-/// different values for `writer`, which becomes part of the temporary file's name.
+/// Replaces `path` by a rename, so that it is never incomplete, and no link is followed. A device or a
+/// pipe, such as `/dev/stdout`, is written instead.
 ///
 /// # Errors
-/// Fails if the file cannot be written.
-pub fn replace(path: &Path, writer: &str, contents: &[u8]) -> io::Result<()> {
-    let temporary = path.with_extension(format!("{writer}.tmp"));
-    // A killed writer may have left the temporary file behind.
-    let _ = fs::remove_file(&temporary);
-    File::create_new(&temporary)?.write_all(contents)?;
-    fs::rename(&temporary, path)
+/// Fails if the file cannot be written. An earlier one is then unchanged.
+pub fn replace(path: &Path, contents: impl AsRef<[u8]>) -> io::Result<()> {
+    let earlier = fs::symlink_metadata(path).ok();
+    if is_stream(path) || earlier.as_ref().is_some_and(|file| !file.is_file() && !file.is_symlink())
+    {
+        return fs::write(path, contents);
+    }
+    let mode =
+        earlier.filter(fs::Metadata::is_file).map_or(0o666, |file| file.permissions().mode());
+    let mut temporary = tempfile::Builder::new()
+        .make_in(path.parent().unwrap_or(path), |name| {
+            File::options().write(true).create_new(true).mode(mode).open(name)
+        })?;
+    temporary.as_file_mut().write_all(contents.as_ref())?;
+    temporary.persist(path).map(drop).map_err(|failure| failure.error)
+}
+
+/// Returns whether `path` names one of this process's open files, such as its standard output.
+pub fn is_stream(path: &Path) -> bool {
+    ["/dev/stdout", "/dev/stderr", "/dev/fd", "/proc/self/fd"]
+        .iter()
+        .any(|stream| path.starts_with(stream))
 }

@@ -2,7 +2,7 @@
 //! supervisor.
 
 use std::fs::File;
-use std::io;
+use std::io::{self, Write};
 use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
 use std::process::{Command, ExitStatus};
@@ -36,7 +36,11 @@ pub(crate) struct SpawnEnvironment {
     pub(crate) supervisor: Option<Supervisor>,
     /// The directory through which the node sends assertions.
     pub(crate) exchange: Option<Exchange>,
+    pub(crate) log_filter: Option<LogFilter>,
 }
+
+/// A function that returns the writer through which a node's output reaches its log file.
+pub(crate) type LogFilter = fn(File) -> Box<dyn Write + Send>;
 
 impl SpawnEnvironment {
     /// Returns the processes that this environment starts, if it can tell them without a namespace.
@@ -92,21 +96,24 @@ impl SpawnEnvironment {
         command
     }
 
-    /// Returns the file to which the node writes its output, which ends up in `log`. A container gets
-    /// a pipe, as in Docker: any of its users may open `/dev/stdout`, and that truncates nothing.
+    /// Returns the file to which the node writes its output, which ends up in `log`. It is a pipe if
+    /// the log has a filter. A container always gets one, as in Docker: any of its users may open
+    /// `/dev/stdout`, and that truncates nothing.
     pub(crate) fn output(&self, log: File) -> io::Result<(File, LogCopier)> {
+        let mut log: Box<dyn Write + Send> = match self.log_filter {
+            Some(filter) => filter(log),
+            None if self.is_container() => Box::new(log),
+            None => return Ok((log, LogCopier(None))),
+        };
+        let (mut reader, writer) = io::pipe()?;
         #[cfg(target_os = "linux")]
-        if self.is_container() {
-            let ((mut reader, writer), mut log) = (io::pipe()?, log);
-            rustix::fs::fchmod(&writer, rustix::fs::Mode::from_raw_mode(0o666))?;
-            // Keep reading after a failed write, so that the node does not die of a broken pipe.
-            let copy = move || {
-                io::copy(&mut reader, &mut log).or_else(|_| io::copy(&mut reader, &mut io::sink()))
-            };
-            let thread = std::thread::Builder::new().name("log".into()).spawn(copy)?;
-            return Ok((std::os::fd::OwnedFd::from(writer).into(), LogCopier(Some(thread))));
-        }
-        Ok((log, LogCopier(None)))
+        rustix::fs::fchmod(&writer, rustix::fs::Mode::from_raw_mode(0o666))?;
+        // Keep reading after a failed write, so that the node does not die of a broken pipe.
+        let copy = move || {
+            io::copy(&mut reader, &mut log).or_else(|_| io::copy(&mut reader, &mut io::sink()))
+        };
+        let thread = std::thread::Builder::new().name("log".into()).spawn(copy)?;
+        Ok((std::os::fd::OwnedFd::from(writer).into(), LogCopier(Some(thread))))
     }
 
     /// Spawns a command built by [`Self::command`], and returns the child with its standard input.

@@ -142,6 +142,15 @@ pub fn run_blocking(command: &mut Command, timeout: Duration) -> Result<Vec<u8>,
     stdout_on_success(output_blocking(command, options)?)
 }
 
+/// Like [`run`], but blocks the thread.
+pub(super) fn run_in_new_group_blocking(
+    command: &mut Command,
+    timeout: Duration,
+) -> Result<Vec<u8>, CommandError> {
+    let options = Options { timeout, input: None, background: Background::KeptOnSuccess };
+    stdout_on_success(output_blocking(command, options)?)
+}
+
 /// Runs `command`, and blocks the thread until it is complete. An unsuccessful exit is not an error.
 pub(super) fn output_blocking(
     command: &mut Command,

@@ -44,6 +44,9 @@ pub(super) struct AgainArguments {
     /// Use the scripts that were saved with the run, even if their project still exists
     #[arg(long)]
     saved_scripts: bool,
+    /// Let the nodes of a store file, or commands that contain their database, change your files
+    #[arg(long)]
+    no_confine: bool,
     /// How the store orders the writes to a key: perfect, hybrid, unknown, or a maximum skew such as
     /// 50ms. Default: as in the earlier run
     #[arg(long)]
@@ -121,22 +124,29 @@ pub(super) fn run(arguments: &AgainArguments) -> Exit {
     let mut options = RestoreOptions::default();
     options.binaries.clone_from(&arguments.binaries);
     options.prefers_saved_scripts = arguments.saved_scripts;
-    let (store, mut stored, warnings) = match read_plan_with(&file, saved, &mut output.out, options)
-    {
-        Ok(read) => read,
-        Err(error) => {
-            let hint = "name the directory of a run, such as runs/latest";
-            print_error(&*error, error.is::<PlanFileError>().then_some(hint));
-            return Exit::Usage;
-        }
-    };
+    let (mut store, mut stored, warnings) =
+        match read_plan_with(&file, saved, &mut output.out, options) {
+            Ok(read) => read,
+            Err(error) => {
+                let hint = "name the directory of a run, such as runs/latest";
+                print_error(&*error, error.is::<PlanFileError>().then_some(hint));
+                return Exit::Usage;
+            }
+        };
+    if arguments.no_confine {
+        store = match store.without_confinement() {
+            Ok(store) => store,
+            Err(error) => return fail(Exit::Usage, &error),
+        };
+        stored.plan.store = store.0.name();
+    }
     if let Some(clocks) = arguments.clocks {
         stored.state_clocks(clocks);
     }
     let plan = &stored.plan;
     // Print warnings only inside the sandbox. Entering it re-executes the command, so anything
     // printed earlier would appear twice.
-    enter_sandbox(&[&*store.0], plan.faults.needs_disks()).unwrap_or_else(|| {
+    enter_sandbox(&[&*store.0], plan.faults.needs_disks(), &output.out).unwrap_or_else(|| {
         warnings.iter().for_each(|warning| print_stderr!("warning: {warning}"));
         if is_simulated {
             print_stderr!(

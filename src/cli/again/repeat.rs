@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use rashomon_harness::figures::many;
 use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
+use rashomon_harness::text_file;
 
 use crate::exit::Exit;
 
@@ -32,7 +33,7 @@ pub(super) fn repeat_until_violation(
         let exit = execute();
         let created: Vec<PathBuf> = directories(out).difference(&before).cloned().collect();
         // A run that cannot be deleted only takes space.
-        has_deleted |= previous.take().is_some_and(|run| fs::remove_dir_all(run).is_ok());
+        has_deleted |= previous.take().is_some_and(|run| RunDir::open(run).remove().is_ok());
         // If another process has created a run meanwhile, both are kept.
         if let ([run], Exit::Valid) = (&*created, exit) {
             previous = Some(run.clone()).filter(|run| has_no_findings(run));
@@ -41,7 +42,9 @@ pub(super) fn repeat_until_violation(
         if let Some(file) = junit.filter(|it| it.is_file()) {
             if exit == worst {
                 worst_report = fs::read(file).ok();
-            } else if let Some(Err(error)) = worst_report.as_ref().map(|it| fs::write(file, it)) {
+            } else if let Some(Err(error)) =
+                worst_report.as_ref().map(|it| text_file::replace(file, it))
+            {
                 print_stderr!("error: cannot write {}: {error}", file.display());
                 worst = worst.worst(Exit::Infrastructure);
             }

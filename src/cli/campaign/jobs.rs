@@ -19,7 +19,7 @@ use crate::simulated_runs::Simulated;
 
 /// Re-executes the command in a sandbox if the nodes of any of `jobs` need network namespaces, and
 /// returns its exit code. Returns `None` if this process should run the jobs.
-pub(super) fn enter_sandbox(jobs: &[Job]) -> Option<Exit> {
+pub(super) fn enter_sandbox(jobs: &[Job], out: &Path) -> Option<Exit> {
     let (mut stores, mut has_disks) = (Vec::new(), false);
     for job in jobs {
         if let JobKind::Live(store, request) = &job.work
@@ -29,7 +29,7 @@ pub(super) fn enter_sandbox(jobs: &[Job]) -> Option<Exit> {
             has_disks |= needs_disks(request);
         }
     }
-    system::enter_sandbox(&stores, has_disks)
+    system::enter_sandbox(&stores, has_disks, out)
 }
 
 /// Returns the requested jobs, and notes on how they differ from what the user may expect. A

@@ -7,7 +7,6 @@ pub(super) mod output;
 pub(super) mod pages;
 mod progress;
 
-use std::fs;
 use std::num::NonZeroU16;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
@@ -134,7 +133,8 @@ pub(super) fn run(arguments: &CampaignArguments) -> Exit {
     };
     // Print warnings only inside the sandbox. Entering it re-executes the command, so anything
     // printed earlier would appear twice.
-    if let Some(exit) = enter_sandbox(&settings.jobs) {
+    let out = arguments.out.as_deref().unwrap_or(Path::new("runs"));
+    if let Some(exit) = enter_sandbox(&settings.jobs, out) {
         return exit;
     }
     notes.iter().for_each(|note| print_stderr!("{note}"));
@@ -176,7 +176,9 @@ pub(super) fn write_junit(path: Option<&Path>, runs: &[&Line], verdict: Ending, 
         print_stderr!("error: {refusal}");
         return Exit::Usage;
     }
-    if let Err(error) = fs::write(path, report::junit_with_verdict(runs, verdict, why)) {
+    if let Err(error) =
+        OutputKind::Junit.write(path, report::junit_with_verdict(runs, verdict, why))
+    {
         print_stderr!("error: cannot write {}: {error}", path.display());
         return Exit::Infrastructure;
     }

@@ -11,7 +11,6 @@ mod saved_violation;
 pub(super) mod shards;
 mod sources;
 
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
@@ -196,8 +195,8 @@ pub(super) fn run(arguments: &CheckArguments) -> Exit {
         false => Vec::new(),
     };
     if let Some(path) = &arguments.junit
-        && let Err(error) =
-            fs::write(path, cases::junit(&[Suite { name: "rashomon check", cases: &ci_cases }]))
+        && let Err(error) = OutputKind::Junit
+            .write(path, cases::junit(&[Suite { name: "rashomon check", cases: &ci_cases }]))
     {
         print_stderr!("error: cannot write {}: {error}", path.display());
         worst = worst.worst(Exit::Infrastructure);
@@ -257,7 +256,7 @@ fn write_dot(report: &Report, path: &Path) -> Option<String> {
     };
     let graph = ConflictGraph::of(&report.history, model, &finding.explanation);
     let written = match graph {
-        Ok(graph) => fs::write(path, graph.to_dot()).map_err(|error| error.to_string()),
+        Ok(graph) => OutputKind::Dot.write(path, graph.to_dot()).map_err(|error| error.to_string()),
         Err(error) => Err(error.to_string()),
     };
     written.err().map(|error| format!("warning: cannot write {}: {error}", path.display()))

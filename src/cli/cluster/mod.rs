@@ -19,7 +19,7 @@ use rashomon_systems::builtin::address_file;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::timeout;
 
-use super::shared::signals::next_signal;
+use super::shared::signals::first_signal;
 use super::shared::system::SelectedStore;
 use super::{fail, print};
 use crate::exit::Exit;
@@ -88,16 +88,17 @@ async fn run_until_signal(
         std::env::temp_dir().join(format!("rashomon-cluster-{}-{now}", std::process::id()));
     // The directory is deleted afterwards, so it must not already exist.
     fs::create_dir(&parent)?;
-    let directory = RunDir::create(&parent, &plan.store, SystemTime::now())?;
+    let directory =
+        RunDir::create(&parent, &RunDir::name_of_store(&plan.store), SystemTime::now())?;
     let started = tokio::select! {
         started = store.0.start(plan, &directory) => Some(started),
-        _ = next_signal() => None,
+        _ = first_signal() => None,
     };
     let result = match started {
         Some(Ok(mut cluster)) => {
             let result = tokio::select! {
                 biased;
-                _ = next_signal() => Ok(()),
+                _ = first_signal() => Ok(()),
                 failed = supervise(&mut *cluster, plan, &directory) => failed,
             };
             cluster.stop().await;

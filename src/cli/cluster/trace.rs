@@ -1,7 +1,6 @@
 //! `rashomon trace`: verifies, merges and queries node traces, which are the nodes' event logs with
 //! vector clocks.
 
-use std::fs;
 use std::path::PathBuf;
 
 use clap::Args;
@@ -56,8 +55,7 @@ fn write_requested_output(
     arguments: &TraceArguments,
 ) -> Result<(), Box<dyn std::error::Error>> {
     if let Some(out) = &arguments.shiviz {
-        let written =
-            OutputKind::Shiviz.check(out).and_then(|()| fs::write(out, shiviz::export(traces)));
+        let written = OutputKind::Shiviz.write(out, shiviz::export(traces));
         written.map_err(|error| format!("cannot write {}: {error}", out.display()))?;
     }
     if arguments.merge {

@@ -92,7 +92,8 @@ pub(super) fn run(arguments: &HuntArguments) -> Exit {
     };
     // Entering the sandbox re-executes the command, so print nothing before this point: it would
     // appear twice.
-    enter_sandbox(&[&*store.0], false).unwrap_or_else(|| {
+    let out = arguments.out.as_deref().unwrap_or(Path::new("runs"));
+    enter_sandbox(&[&*store.0], false, out).unwrap_or_else(|| {
         store.0.setup_notes().iter().for_each(|note| print_stderr!("note: {note}"));
         limit.iter().for_each(|(_, note)| print_stderr!("note: {note}"));
         let jobs = limit.map(|(jobs, _)| jobs).or(arguments.jobs);

@@ -1,7 +1,6 @@
 //! Writes the results of a hunt: its summary, its page, and a `finding.md` for each finding.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use rashomon_harness::campaign;
@@ -68,7 +67,7 @@ pub(in crate::cli) fn write_findings(summary: &Summary, directories: &[PathBuf])
     for (path, reports) in reports {
         let text = format!("{FINDING_HEADER}{}", reports.join("\n"));
         if OutputKind::Finding.may_replace(&path)
-            && let Err(error) = fs::write(&path, text)
+            && let Err(error) = OutputKind::Finding.write(&path, text)
         {
             print_stderr!("warning: cannot write {}: {error}", path.display());
         }

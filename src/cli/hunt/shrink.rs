@@ -69,7 +69,7 @@ pub(in crate::cli) fn run(run: &Path, budget: Duration, json: bool) -> Exit {
     };
     // Entering the sandbox re-executes the command, so print nothing before this point: it would
     // appear twice.
-    let entered = enter_sandbox(&[&*store.0], plan.faults.needs_disks());
+    let entered = enter_sandbox(&[&*store.0], plan.faults.needs_disks(), &runs);
     entered.map_or_else(shrink, Ok).unwrap_or_else(|error| report_failure(&error))
 }
 

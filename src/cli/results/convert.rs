@@ -65,6 +65,7 @@ pub(crate) fn run(arguments: &ConvertArguments) -> Exit {
             print_error(&error, Some(hint));
             Exit::Usage
         }
+        Err(error @ ConvertError::Write(..)) => fail(Exit::Infrastructure, &error),
         Err(error) => fail(Exit::Usage, &error),
     }
 }

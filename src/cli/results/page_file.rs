@@ -1,11 +1,11 @@
 //! The file to which `rashomon report` writes its page.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use crate::cli::one_line;
 use crate::exit::Exit;
 use crate::output::OutputKind;
+use rashomon_harness::text_file;
 
 /// A path that is free, or holds an earlier page.
 pub(in crate::cli) struct PageFile {
@@ -40,10 +40,12 @@ impl PageFile {
 
     /// Writes `page` and returns its path, or prints an error.
     pub(in crate::cli) fn write(&self, page: &str) -> Option<PathBuf> {
-        let Err(error) = fs::write(&self.path, page) else { return Some(self.path.clone()) };
+        let Err(error) = text_file::replace(&self.path, page) else {
+            return Some(self.path.clone());
+        };
         let problem = format!("cannot write {}: {error}", one_line(self.path.display()));
         if let Some(fallback) = &self.fallback
-            && OutputKind::Page.check(fallback).and_then(|()| fs::write(fallback, page)).is_ok()
+            && OutputKind::Page.write(fallback, page).is_ok()
         {
             print_stderr!("note: {problem}, so the page is in the current directory");
             return Some(fallback.clone());

@@ -36,14 +36,8 @@ pub(crate) fn run(ServeArguments { directory, port, site }: &ServeArguments) -> 
 pub(crate) fn listen(directory: &Path, host: &str, port: u16) -> Exit {
     run_if_directory_exists(directory, || {
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
-        runtime.block_on(server::serve_on(directory, host, port, |address| {
-            if !address.ip().is_loopback() {
-                print_stderr!(
-                    "warning: anyone who can reach {address} can read {}",
-                    directory.display()
-                );
-            }
-            print_stderr!("{}: http://{address}  (press Ctrl-C to stop)", directory.display());
+        runtime.block_on(server::serve(directory, host, port, |url| {
+            print_stderr!("{}: {url}  (press Ctrl-C to stop)", directory.display());
         }))
     })
 }

@@ -39,6 +39,10 @@ pub(super) struct RunOptions {
     /// by a TOML file
     #[arg(long, value_name = "COMMAND", help_heading = "Store")]
     pub(super) client: Option<String>,
+    /// Let the nodes of a store file, or commands that contain their database, change your files.
+    /// Shorthand for the store setting confine=false
+    #[arg(long, help_heading = "Store")]
+    pub(super) no_confine: bool,
     /// Configuration file for the database. Shorthand for the store setting config=FILE
     #[arg(long, value_name = "FILE", help_heading = "Store")]
     pub(super) config: Option<String>,

@@ -85,6 +85,9 @@ impl RunOptions {
                 store = changed.map_err(|error| format!("{option}: {error}"))?;
             }
         }
+        if self.no_confine {
+            store = store.without_confinement()?;
+        }
         let store = self.with_clocks_setting(store)?;
         self.client.as_ref().map_or(Ok(store.clone()), |client| store.with_client(client))
     }

@@ -12,7 +12,8 @@ fn why_not(command: &str, has_sim_flag: bool, option: &Arg) -> Option<&'static s
     let id = option.get_id().as_str();
     let is_simulated = has_sim_flag || ["sim", "shrink"].contains(&command);
     let is_for_commands = ["commands", "command", "model", "unavailable"].contains(&id);
-    let is_for_processes = ["client", "config", "binary", "memory_limit", "timeout"].contains(&id)
+    let is_for_processes = ["client", "no_confine", "config", "binary", "memory_limit", "timeout"]
+        .contains(&id)
         || IGNORED_IN_SIMULATION.contains(&id);
     Some(match (command, id) {
         _ if is_simulated && (is_for_commands || is_for_processes) => "it needs real processes",

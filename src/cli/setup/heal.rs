@@ -4,13 +4,15 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use rashomon_harness::run::run_dir::{RunDir, runs_needing_cleanup};
-use rashomon_nemesis::{HealError, heal};
+use rashomon_harness::system::redaction::credentials;
+use rashomon_nemesis::{HealError, heal_with};
 
+use crate::cli::shared::system::is_inside_sandbox;
 use crate::cli::{fail, print, print_error, write_stderr};
 use crate::doctor::heal_abandoned;
 use crate::exit::Exit;
 
-/// Clean up the processes, mounts and networks left by killed runs
+/// Clean up the processes, mounts, networks and faults left by killed runs
 #[derive(Debug, Args)]
 pub(crate) struct HealArguments {
     /// Directory of the run to clean up. Default: every run in --out, and anything left by
@@ -24,7 +26,7 @@ pub(crate) struct HealArguments {
 
 pub(crate) fn run(arguments: &HealArguments) -> Exit {
     let Some(run) = &arguments.run else {
-        let runs = clean_up_all_runs(&arguments.out, |text| print(text));
+        let runs = clean_up_all_runs(&arguments.out, true, |text| print(text));
         let doctors = clean_up_doctor_leftovers(|text| print(text));
         let (exit, any_cleaned) = (runs.0.worst(doctors.0), runs.1 || doctors.1);
         if !any_cleaned && exit == Exit::Valid {
@@ -36,7 +38,7 @@ pub(crate) fn run(arguments: &HealArguments) -> Exit {
         return fail(Exit::Usage, &NotARunDirectory(run.clone()));
     }
     let directory = RunDir::open(run);
-    match heal(&directory.leases()) {
+    match heal(&directory) {
         Ok(done) if done.is_empty() => {
             print(format!("{}: nothing to clean up\n", run.display()));
         }
@@ -49,22 +51,27 @@ pub(crate) fn run(arguments: &HealArguments) -> Exit {
     Exit::Valid
 }
 
+fn heal(run: &RunDir) -> Result<Vec<String>, HealError> {
+    heal_with(&run.leases(), credentials::variable_of)
+}
+
 #[derive(Debug, thiserror::Error)]
 #[error("{} is not a run directory; name one, such as runs/latest", .0.display())]
 struct NotARunDirectory(PathBuf);
 
 /// Cleans up after every run in `parent` that is not still running, and passes a description of
 /// each cleanup to `print`. Returns the exit code, and whether anything was cleaned up.
-fn clean_up_all_runs(parent: &Path, print: impl Fn(&str)) -> (Exit, bool) {
+fn clean_up_all_runs(parent: &Path, reports_foreign: bool, print: impl Fn(&str)) -> (Exit, bool) {
     let (mut worst, mut any_cleaned) = (Exit::Valid, false);
     for directory in runs_needing_cleanup(parent) {
-        match heal(&directory.leases()) {
+        match heal(&directory) {
             Ok(done) if done.is_empty() => {}
             Ok(done) => {
                 any_cleaned = true;
                 print(&describe_cleanup(&directory, &done));
             }
             Err(HealError::Alive { .. }) => {}
+            Err(HealError::Foreign { .. }) if !reports_foreign => {}
             Err(error) => {
                 print_error(&error, None);
                 worst = worst.worst(exit_code_for(&error));
@@ -94,9 +101,12 @@ pub(crate) fn clean_up_doctor_leftovers(print: impl Fn(&str)) -> (Exit, bool) {
 }
 
 /// Cleans up after earlier runs in `parent` before a new run starts. Failures are printed, but do
-/// not prevent the new run.
+/// not prevent the new run. Does nothing in a sandbox, where every other process seems to have ended.
 pub(crate) fn clean_up_earlier_runs(parent: &Path) {
-    clean_up_all_runs(parent, |actions| {
+    if is_inside_sandbox() {
+        return;
+    }
+    clean_up_all_runs(parent, false, |actions| {
         write_stderr(format!("cleaning up after an earlier run: {actions}"));
     });
 }

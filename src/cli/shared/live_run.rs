@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use clap::Args;
 pub(crate) use rashomon_campaign::options::RecoveryTimeout;
+use rashomon_harness::campaign::Ending;
 use rashomon_harness::facts::{OUTPUT_HEADING, Warning};
 use rashomon_harness::judge::Judged;
 use rashomon_harness::plan::{Plan, as_given};
@@ -77,6 +78,9 @@ pub(crate) fn execute_plan(
             run_and_save(adjust(runner), plan, &directory, &signals, true).await;
         if let Some(Finished { judged, failure, .. }) = finished {
             exit = report_run(judged, failure.is_some(), exit, &directory, output);
+        } else {
+            let why = "the run ended without a verdict";
+            exit = exit.worst(write_junit(output.junit.as_deref(), &[], Ending::Unknown, why));
         }
         signals.exit().map_or(exit, |signal| signal.worst(exit))
     });

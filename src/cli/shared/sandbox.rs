@@ -21,12 +21,11 @@ use rustix::process::{Signal, getpid, kill_process};
 use tokio::process::Command;
 use tokio::signal::unix::{SignalKind, signal};
 
+use super::signals::first_hangup;
+use super::system::{INSIDE_SANDBOX_VARIABLE, is_inside_sandbox};
 use crate::cli::{print_error, write_stderr};
 use crate::doctor::{check_namespaces, describe_protection};
 use crate::exit::Exit;
-
-/// Environment variable that tells the re-executed process that it is already inside the sandbox.
-const INSIDE_SANDBOX_VARIABLE: &str = "RASHOMON_SANDBOX";
 
 /// Single-byte messages between the processes inside and outside the sandbox.
 const STARTED: u8 = b'S';
@@ -36,7 +35,7 @@ const TERMINATE: u8 = b'T';
 /// Re-executes the command line inside a sandbox for `stores`, and returns its exit code. Returns
 /// `None` if this process is already inside the sandbox.
 pub(super) fn enter(stores: &[&dyn System], needs_disks: bool) -> Option<Exit> {
-    if std::env::var_os(INSIDE_SANDBOX_VARIABLE).is_some() {
+    if is_inside_sandbox() {
         // Notify the process outside the sandbox that this one has started. If the write fails,
         // that process is gone, and the thread below exits this one.
         let _ = rustix::io::write(std::io::stdin(), &[STARTED]);
@@ -139,13 +138,17 @@ async fn run_in_sandbox(mut command: Command) -> Result<Exit, Box<dyn Error>> {
     command.process_group(0);
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
+    let mut hangup = std::pin::pin!(first_hangup());
+    let mut has_signalled = false;
     let mut child = command.spawn()?;
     let status = loop {
         let message = tokio::select! {
             status = child.wait() => break status?,
             _ = interrupt.recv() => INTERRUPT,
             _ = terminate.recv() => TERMINATE,
+            () = &mut hangup, if !has_signalled => TERMINATE,
         };
+        has_signalled = true;
         // A write error means that the inner process has exited and does not need the signal.
         let _ = socket.write_all(&[message]);
     };

@@ -85,7 +85,7 @@ pub(crate) fn write_result<W: Work>(
     let text = serde_json::to_vec(&Versioned::new(result))?;
     create_output_directory(directory)
         .and_then(|()| OutputKind::Shard.check(&path))
-        .and_then(|()| text_file::replace(&path, &std::process::id().to_string(), &text))
+        .and_then(|()| text_file::replace(&path, &text))
         .map_err(|error| format!("cannot write {}: {error}", path.display()).into())
 }
 

@@ -1,8 +1,9 @@
-//! Handles Ctrl-C and SIGTERM. The first signal makes a run stop, heal its faults and report. The
-//! second exits immediately.
+//! Handles Ctrl-C, SIGTERM and SIGHUP. The first signal makes a run stop, heal its faults and report.
+//! A second Ctrl-C or SIGTERM exits immediately.
 
-use std::sync::Arc;
+use std::process::Command;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use tokio::sync::watch;
@@ -43,7 +44,7 @@ impl Signals {
 
     /// Calls `stop` at the first signal, and exits at the second.
     async fn handle_signals(self, stop: impl FnOnce()) {
-        self.0.store(next_signal().await, Ordering::Relaxed);
+        self.0.store(first_signal().await, Ordering::Relaxed);
         print_stderr!("stopping and checking the history so far; a second signal exits at once");
         stop();
         tokio::time::sleep(DUPLICATE_SIGNAL_WINDOW).await;
@@ -71,8 +72,34 @@ impl Signals {
     }
 }
 
+/// Waits for a request to stop. A closed terminal counts as SIGTERM.
+pub(crate) async fn first_signal() -> u8 {
+    tokio::select! {
+        kind = next_signal() => kind,
+        () = first_hangup() => TERMINATED,
+    }
+}
+
+/// Handles SIGHUP from now on, and returns a future that waits for it. Later ones are ignored, because
+/// both the kernel and the shell send one. Under `nohup`, the future never completes.
+pub(super) fn first_hangup() -> impl Future<Output = ()> {
+    use tokio::signal::unix::{SignalKind, signal};
+    // A shell inherits an ignored signal. Asking the kernel would need unsafe code.
+    static IS_IGNORED: LazyLock<bool> = LazyLock::new(|| {
+        let shell = Command::new("/bin/sh").args(["-c", "kill -HUP $$"]).output();
+        shell.is_ok_and(|shell| shell.status.success())
+    });
+    let hangups = (!*IS_IGNORED).then(|| signal(SignalKind::hangup()).ok()).flatten();
+    async {
+        match hangups {
+            Some(mut hangups) => _ = hangups.recv().await,
+            None => std::future::pending().await,
+        }
+    }
+}
+
 #[cfg(unix)]
-pub(crate) async fn next_signal() -> u8 {
+async fn next_signal() -> u8 {
     use tokio::signal::unix::{SignalKind, signal};
     let Ok(mut terminate) = signal(SignalKind::terminate()) else { return wait_for_ctrl_c().await };
     tokio::select! {
@@ -82,7 +109,7 @@ pub(crate) async fn next_signal() -> u8 {
 }
 
 #[cfg(not(unix))]
-pub(crate) async fn next_signal() -> u8 {
+async fn next_signal() -> u8 {
     wait_for_ctrl_c().await
 }
 

@@ -11,7 +11,15 @@ use rashomon_stores::catalogue::Store;
 use rashomon_stores::raft::{Election, ReadMode};
 use rashomon_systems::UnknownSystem;
 
+use crate::cli::setup::heal;
 use crate::exit::Exit;
+
+/// Environment variable that tells the re-executed process that it is already inside the sandbox.
+pub(super) const INSIDE_SANDBOX_VARIABLE: &str = "RASHOMON_SANDBOX";
+
+pub(crate) fn is_inside_sandbox() -> bool {
+    env::var_os(INSIDE_SANDBOX_VARIABLE).is_some()
+}
 
 /// The directory in which the command was given, if the process has left it.
 pub(super) static FIRST_DIRECTORY: OnceLock<PathBuf> = OnceLock::new();
@@ -31,10 +39,12 @@ pub(crate) struct SelectedStore(pub(crate) Arc<dyn System>, pub(crate) String);
 /// Re-executes the command in a sandbox if the nodes of any of `stores` need their own hosts,
 /// and returns its exit code. Returns `None` if this process should run the command. If
 /// `needs_disks` is set and disks can be mounted, the sandbox keeps the root privileges for that.
+/// The killed runs in `out` are cleaned up first, because a sandbox cannot reach what they have left.
 #[cfg_attr(not(target_os = "linux"), expect(unused_variables))]
-pub(crate) fn enter_sandbox(stores: &[&dyn System], needs_disks: bool) -> Option<Exit> {
+pub(crate) fn enter_sandbox(stores: &[&dyn System], needs_disks: bool, out: &Path) -> Option<Exit> {
     #[cfg(target_os = "linux")]
     if stores.iter().any(|store| store.needs_hosts()) {
+        heal::clean_up_earlier_runs(out);
         return super::sandbox::enter(stores, needs_disks);
     }
     None
@@ -64,6 +74,15 @@ impl SelectedStore {
             return Err(format!("--client cannot have quotes or backslashes; {hint}").into());
         }
         Ok(self.with_setting(&format!("client='{command}'"))?)
+    }
+
+    /// Returns the store with nodes that may change the user's files, if it is a store file. Rashomon
+    /// sets the paths of all other stores.
+    pub(crate) fn without_confinement(self) -> Result<Self, UnknownSystem> {
+        match rashomon_systems::is_store_file(&self.1) {
+            true => self.with_setting("confine=false"),
+            false => Ok(self),
+        }
     }
 
     /// Returns the store with `setting` added.
@@ -125,7 +144,10 @@ impl FromStr for SelectedStore {
     type Err = UnknownSystem;
 
     fn from_str(text: &str) -> Result<Self, UnknownSystem> {
-        rashomon_systems::find(text).map(|store| SelectedStore(store, text.to_owned()))
+        let store = rashomon_systems::find(text)?;
+        // The name has variables in place of the text's secrets.
+        let text = if store.name().contains("{env:") { store.name() } else { text.to_owned() };
+        Ok(SelectedStore(store, text))
     }
 }
 

@@ -326,9 +326,7 @@ fn run_seed_range(settings: &Settings, arguments: &SimArguments) -> CommandResul
 /// Writes one trace file per node to the directory `path`, or a single file if `path` ends in
 /// `.jsonl`.
 fn write_traces(path: &Path, traces: &[(NodeId, Vec<u8>)]) -> io::Result<()> {
-    let write = |file: &Path, trace: &[u8]| {
-        OutputKind::Traces.check(file).and_then(|()| fs::write(file, trace))
-    };
+    let write = |file: &Path, trace: &[u8]| OutputKind::Traces.write(file, trace);
     if path.extension().is_some_and(|extension| extension == "jsonl") {
         let all: Vec<&[u8]> = traces.iter().map(|(_, trace)| &trace[..]).collect();
         return write(path, &all.concat());

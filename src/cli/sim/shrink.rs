@@ -1,6 +1,5 @@
 //! `rashomon shrink`: minimises a simulated scenario while preserving its violation.
 
-use std::fs;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -176,7 +175,7 @@ fn save_and_print(
         shrunk.run.judged.results.why.replace('\n', " "),
         ScenarioFile::text(&shrunk.run.scenario)
     );
-    let written = fs::write(file, text);
+    let written = rashomon_harness::text_file::replace(file, text);
     written.map_err(|error| format!("cannot write {}: {error}", file.display()))?;
     let replay = format!("rashomon sim --scenario {}", quote(file.display()));
     shrunk.run.judged.results.reproduce.clone_from(&replay);

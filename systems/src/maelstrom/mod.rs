@@ -66,7 +66,7 @@ pub use setup::{Latency, LatencyDistribution, RECOVERY_S, Setup, parse_availabil
 use crate::SystemEntry;
 use crate::cluster::faults::FaultTracker;
 use crate::cluster::monitor::Monitor;
-use crate::programs::{command_line, supporting_files};
+use crate::programs::command_line;
 use crate::store_file::format::settings;
 use client::acknowledged_writes::AcknowledgedWrites;
 use client::exchange::Session;
@@ -184,8 +184,6 @@ impl System for Maelstrom {
         inputs
             .programs
             .extend(command_line::existing_input_files(&self.setup.arguments(), Path::new(".")));
-        inputs.supporting_files =
-            supporting_files::find(&[], &inputs.programs, &[], Path::new("."));
         inputs.needs_working_directory = true;
         inputs
     }

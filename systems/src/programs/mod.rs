@@ -1,6 +1,16 @@
-//! Supports running the user's programs: their command lines, the files that they need, and the
-//! limits on their messages.
+//! Supports running the user's programs: their command lines, their logs, and the limits on their
+//! messages.
 
 pub(crate) mod command_line;
 pub(crate) mod message_limits;
-pub(crate) mod supporting_files;
+
+use std::io;
+use std::path::Path;
+
+use rashomon_checker::program::{LimitedLog, Log};
+use rashomon_harness::system::redaction::Masked;
+
+/// Opens the log at `path` for the standard error of a client or workload program.
+pub(crate) fn open_log(path: &Path) -> io::Result<Log> {
+    Ok(Box::new(Masked::log(LimitedLog::open(path)?)))
+}

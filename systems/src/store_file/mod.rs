@@ -21,7 +21,7 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use rashomon_harness::commands::Commands;
@@ -29,21 +29,24 @@ use rashomon_harness::plan::{Hosting, MissingOperation, Plan};
 use rashomon_harness::results::Remarks;
 use rashomon_harness::run::inputs::{self, Inputs};
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_harness::system::redaction::redact;
+use rashomon_harness::system::redaction::{credentials, redact};
 use rashomon_harness::system::{
     BoxFuture, Cluster, Profile, Properties, System, SystemError, Unsuitable, Variation,
 };
 use rashomon_harness::workload::WorkloadName;
 use rashomon_nemesis::{FaultKind, FaultKinds, Node, Tool};
 
-use crate::client::api::{ClusterHandle, DatabaseApi, Endpoint, Endpoints, NotServing};
-use crate::programs::{command_line, supporting_files};
+use crate::client::api::{DatabaseApi, Endpoint, Endpoints, NotServing};
+use crate::programs::command_line;
 use clients::smoke_test::{self, Survey};
 use format::file::File;
 use format::ports::Ports;
+use format::settings::CONFINE_SETTING;
 use nodes::cluster::StoreFileCluster;
 use nodes::external::ExternalCluster;
 use nodes::faults::CommandFaultInjector;
+use nodes::healing_journal::HealingJournal;
+use nodes::own_keys::OwnKeys;
 use nodes::steps::PROBE_TIMEOUT;
 
 /// The name of the store without nodes, whose commands contain the database.
@@ -51,7 +54,7 @@ pub const NO_NODES: &str = "none";
 /// The file name extensions of a store file, and of the Compose files that can stand in for one.
 const EXTENSIONS: [&str; 3] = [".toml", ".yaml", ".yml"];
 /// The settings of a Compose file that are keys of its implied store file, not variables.
-const KEY_SETTINGS: [&str; 2] = ["port", "guarantees"];
+const KEY_SETTINGS: [&str; 3] = ["port", "guarantees", CONFINE_SETTING];
 
 /// A store that is described by a store file.
 pub(crate) struct StoreFileDefinition {
@@ -70,8 +73,6 @@ pub(crate) struct StoreFileDefinition {
     found_missing: Mutex<Option<MissingOperation>>,
     /// The required operations that smoke tests found missing in the client program.
     unimplemented: Mutex<Vec<MissingOperation>>,
-    /// The files that the commands use. The search is too slow to repeat for every run of a hunt.
-    supporting_files: OnceLock<Vec<PathBuf>>,
 }
 
 /// Whether `text` names a store file, or something that stands for one, rather than a registered
@@ -89,9 +90,13 @@ fn implied_store_file(path: &str, settings: &[(String, String)]) -> Option<Strin
     }
     let (mut keys, mut variables) = (toml::Table::new(), toml::Table::new());
     for (name, value) in settings {
-        let number = value.parse().ok().filter(|_| name == "port").map(toml::Value::Integer);
+        let typed = match name.as_str() {
+            "port" => value.parse().ok().map(toml::Value::Integer),
+            CONFINE_SETTING => value.parse().ok().map(toml::Value::Boolean),
+            _ => None,
+        };
         let table = if KEY_SETTINGS.contains(&&**name) { &mut keys } else { &mut variables };
-        table.insert(name.clone(), number.unwrap_or_else(|| value.as_str().into()));
+        table.insert(name.clone(), typed.unwrap_or_else(|| value.as_str().into()));
     }
     if path == NO_NODES {
         keys.insert("env".into(), variables.into());
@@ -132,6 +137,10 @@ impl StoreFileDefinition {
             format::settings::read(named.map_or(settings, |(rest, _)| rest.trim_end_matches(',')))?;
         let name_setting = Plan::NAME_SETTING.trim_end_matches('=');
         settings.retain(|(name, _)| name != name_setting);
+        let file_text = rashomon_harness::text_file::read(Path::new(path)).unwrap_or_default();
+        for (name, value) in &mut settings {
+            *value = credentials::withhold_from_setting(name, value, &file_text);
+        }
         let absolute_path =
             std::path::absolute(path).map_err(|error| format!("{path}: {error}"))?;
         // If this is the copy of the store file that an earlier test run saved, run its commands in
@@ -180,7 +189,6 @@ impl StoreFileDefinition {
             workloads,
             found_missing: Mutex::default(),
             unimplemented: Mutex::default(),
-            supporting_files: OnceLock::new(),
         })
     }
 }
@@ -350,7 +358,12 @@ impl System for StoreFileDefinition {
     }
 
     fn setup_notes(&self) -> Vec<String> {
-        self.file.project.as_ref().map(|project| project.notes.clone()).unwrap_or_default()
+        let mut notes =
+            self.file.project.as_ref().map(|project| project.notes.clone()).unwrap_or_default();
+        if !self.file.starts_nodes() && self.file.has_operations() {
+            notes.push(format!("the keys of these runs start with {}", OwnKeys::common_prefix()));
+        }
+        notes
     }
 
     fn custom_faults(&self) -> Vec<String> {
@@ -361,10 +374,13 @@ impl System for StoreFileDefinition {
         self.file.admin.keys().cloned().collect()
     }
 
-    /// Excludes the `delete` workload if the file has no `[delete]` request. A deletion is then
-    /// sent as a write of `null`, which many stores reject.
+    /// Excludes the workloads that could change the other data of external nodes, and `delete` if the
+    /// file has no `[delete]` request. A deletion is then sent as a write of `null`, which many stores
+    /// reject.
     fn is_unsuited_to(&self, workload: &str) -> bool {
+        let named = WorkloadName::among(&self.workloads, workload);
         workload == "delete" && self.file.deletes_by_writing_null()
+            || named.is_ok_and(|named| self.file.why_endangers_data(named).is_some())
     }
 
     fn variations(&self) -> Vec<Variation> {
@@ -427,16 +443,13 @@ impl System for StoreFileDefinition {
         }
         let path = |it: &PathBuf| self.directory.join(redact(&it.to_string_lossy()));
         inputs.listed_files.extend(self.file.files.iter().map(path));
-        let Inputs { commands, programs, listed_files, .. } = &inputs;
-        // Unlike the entries of `files`, these are not saved if they look like secrets.
         let of_containers = self.file.container_inputs(&self.directory);
-        let template = Vec::from_iter(self.file.commands.iter().map(path));
-        let listed =
-            [listed_files.clone(), Vec::from_iter(of_containers.needed), template].concat();
-        let commands = [commands.clone(), of_containers.commands].concat();
-        let find = || supporting_files::find(&commands, programs, &listed, &self.directory);
-        inputs.supporting_files = self.supporting_files.get_or_init(find).clone();
-        inputs.supporting_files.splice(..0, of_containers.definitions);
+        inputs.programs.extend(of_containers.named);
+        inputs.supporting_files.extend(of_containers.definitions);
+        let templates = self.file.commands.iter().map(path).chain(of_containers.templates);
+        inputs
+            .supporting_files
+            .extend(templates.flat_map(|template| inputs::files_below(&template)));
         inputs.mounted_directories.extend(of_containers.mounted_directories);
         inputs.mounted_files.extend(of_containers.mounted_files);
         #[cfg(target_os = "linux")]
@@ -461,7 +474,15 @@ impl System for StoreFileDefinition {
     ) -> BoxFuture<'a, Result<Box<dyn Cluster>, SystemError>> {
         Box::pin(async {
             self.prepare()?;
-            let store = StoreFileCluster::new(&self.file, &self.directory, plan, directory)?;
+            if let Some(why) = self.file.why_endangers_data(plan.workload) {
+                return Err(Unsuitable(why).into());
+            }
+            let journal = match self.file.starts_nodes() {
+                true => HealingJournal::none(),
+                false => HealingJournal::begin(directory, &self.directory, &self.original_path())?,
+            };
+            let store =
+                StoreFileCluster::new(&self.file, &self.directory, plan, directory, journal)?;
             // Try a custom workload's model and generator programs first, so that their errors are
             // reported before any node starts.
             if let Some(model) = plan.workload.custom().and_then(|it| it.program.as_ref()) {
@@ -552,10 +573,7 @@ fn explain_failure(
     let cause = findings.find(|it| it.kind == rashomon_checker::verdict::FindingKind::RunFailed);
     let last_line = |node: Node| {
         let line = crate::client::api::last_line(&directory.node(&node.to_string()).join("log"))?;
-        Some(format!(
-            "\nnodes/{node}/log ends with: {}",
-            rashomon_harness::system::redaction::redact(&line)
-        ))
+        Some(format!("\nnodes/{node}/log ends with: {}", redact(&line)))
     };
     match (cause, error.into()) {
         (Some(cause), _) => SystemError::Missing(cause.message),
@@ -597,6 +615,12 @@ impl StoreFileDefinition {
         let workloads = WorkloadName::all()
             .filter(|it| self.file.client.is_some() && profile.check_workload(*it).is_ok());
         Ok(Survey::new(workloads, Duration::from_millis(plan.operation_timeout_ms)))
+    }
+
+    /// Returns the path of the user's own store file, of which this one may be a saved copy.
+    fn original_path(&self) -> PathBuf {
+        let path = Path::new(split_path_and_settings(&self.name).0);
+        self.directory.join(path.file_name().unwrap_or_default())
     }
 
     fn declares_cas(&self) -> bool {
@@ -659,21 +683,24 @@ impl StoreFileDefinition {
             }
         }
         store.run_setup_and_start_clients(&endpoints).await?;
+        if let Some(keys) = store.keys.as_ref().filter(|_| plan.workload.commands().is_none()) {
+            let figures = vec![format!("the run's keys start with {}", keys.prefix)];
+            let saved = Remarks { figures, ..Remarks::default() }.add_to(directory);
+            saved.map_err(|source| SystemError::Io {
+                what: "cannot record the keys' prefix".into(),
+                source,
+            })?;
+        }
         let faults = CommandFaultInjector {
             commands: self.file.faults.clone(),
             endpoints: endpoints.clone(),
             list_format: self.file.list_format(),
             directory: self.directory.clone(),
             run: directory.clone(),
+            journal: store.journal.clone(),
             state: Default::default(),
         };
         faults.check_ssh_access().await?;
-        let traffic = store.traffic.clone();
-        Ok(Box::new(ExternalCluster::new(
-            ClusterHandle::new(Arc::new(store), endpoints, plan),
-            faults,
-            traffic,
-            self.file.monitoring_rules(),
-        )))
+        Ok(Box::new(ExternalCluster::new(store, faults, plan)))
     }
 }

@@ -140,14 +140,14 @@ use rashomon_harness::run::chronicle::{DISCARDED_EARLY_DATA as _, DISCARDED_NOTH
     memory_sample as _, mishap as _, new_leader as _, over_budget as _, random_fault as _, struck as _,
     took_effect as _};
 use rashomon_harness::run::fault_log::{DISCARDED_EARLY_DATA as _, DISCARDED_NOTHING as _, SEQUENCE as _};
-use rashomon_harness::run::inputs::{MAX_FILES as _, NeededBinary as _, RestoreOptions as _, entries as _,
-    files_below as _, is_installed as _, is_saved_copy as _, needed_binaries as _, read_copyable as _,
+use rashomon_harness::run::inputs::{MAX_FILES as _, NeededBinary as _, RestoreOptions as _,
+    files_below as _, is_installed as _, is_saved_copy as _, needed_binaries as _,
     restore_with as _, save_and_warn as _, saved_scripts as _};
 use rashomon_harness::run::node_data::{preserve as _};
 use rashomon_harness::run::run_dir::{is_output_directory as _, left_below as _};
 use rashomon_harness::system::{ClientProblem as _, CommandEnvironment as _, ContactCounter as _, Excuse as _, Peer as _,
     ProblemEffect as _, SessionId as _, Survivors as _, Variation as _, redaction as _, transcript as _};
-use rashomon_harness::system::redaction::{Secret as _, overwrite_in_killed_runs as _, redact as _, redact_json as _,
+use rashomon_harness::system::redaction::{Secret as _, redact as _, redact_json as _,
     register as _, register_file as _, register_unless_public as _};
 use rashomon_harness::system::transcript::{Purpose as _, Sent as _, Server as _, as_setup as _, note as _,
     note_setup as _, note_start as _, note_version as _};
@@ -416,7 +416,7 @@ members!(rashomon_harness::run::Worker: begins ends new process reader);
 members!(rashomon_harness::run::chronicle::FaultSpan: action done_text injected is_fault node_names requested_fault
     stack steps_left);
 members!(rashomon_harness::run::chronicle::LeaderChange: term_text);
-members!(rashomon_harness::run::inputs::Inputs: modified_after of);
+members!(rashomon_harness::run::inputs::Inputs: of);
 members!(rashomon_harness::run::live::Tally: ended);
 members!(rashomon_harness::run::messages::Writer: create cut_off flush write);
 members!(rashomon_harness::run::monitor::Monitor: finish);

@@ -11,7 +11,7 @@ use rashomon::exit::{Exit as _};
 use rashomon::growing::{Growing as _, GrowingError as _, INTERVAL as _, Repeated as _, Tail as _};
 use rashomon::home::{index as _, server as _, site as _};
 use rashomon::home::index::{Changes as _, Index as _};
-use rashomon::home::server::{serve as _, serve_on as _};
+use rashomon::home::server::{serve as _};
 use rashomon::home::site::{write as _};
 use rashomon::monitor::{Monitor as _};
 use rashomon::prelude::{Attempt as _, Embedded as _, FaultPlan as _, Guarantees as _, InProcess as _, Node as _,

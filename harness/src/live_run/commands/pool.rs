@@ -22,6 +22,7 @@ use crate::live_run::stalls::{StallAllowance, Stalls};
 use crate::plan::Plan;
 use crate::run::NodeNames;
 use crate::run::run_dir::RunDir;
+use crate::system::redaction::redact;
 use crate::system::{CommandEnvironment, Excuse, System};
 use crate::workload::commands::assertion_stream::{AssertionStream, Writer};
 use crate::workload::commands::executions::{EndedExecution, ExecutionLog};
@@ -38,8 +39,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 const MAX_READ_BYTES: u64 = 2 << 20;
 /// Size of the commands' log in bytes, beyond which it gets only the failed commands.
 const MAX_LOG_BYTES: u64 = 64 << 20;
-/// The directory in a run's directory that the commands on the clients' side write to.
-const EXCHANGE_DIRECTORY: &str = "commands.tmp";
 /// The name by which a crash point refers to the command of `-- COMMAND`.
 const REPEATED_COMMAND_NAME: &str = "command";
 
@@ -239,7 +238,12 @@ impl<'a> CommandPool<'a> {
         if let Some(exchange) = &self.exchange {
             return Ok(exchange.clone());
         }
-        let exchange = Exchange::create(&self.directory.path().join(EXCHANGE_DIRECTORY), false)?;
+        // What commands write may hold secrets, so it stays out of the run's directory.
+        let parent =
+            self.environment.temporary_directory.clone().unwrap_or_else(std::env::temp_dir);
+        fs::create_dir_all(&parent)?;
+        let root = tempfile::Builder::new().prefix("rashomon-commands-").tempdir_in(parent)?;
+        let exchange = Exchange::create(&root.keep(), false)?;
         Ok(self.exchange.insert(exchange).clone())
     }
 
@@ -439,7 +443,8 @@ impl<'a> CommandPool<'a> {
                 (ExecutionOutcome::Unavailable, result)
             }
             (None, excuse) => {
-                let obstacle = obstacle(excuse, &exited);
+                let denial = || self.environment.denials.as_ref()?(&output.text());
+                let obstacle = obstacle(excuse, &exited).or_else(denial);
                 match self.results.on_failure(
                     &mut self.properties,
                     &exited,
@@ -499,7 +504,8 @@ impl<'a> CommandPool<'a> {
         }
         let limit = if has_failed { 2 * MAX_LOG_BYTES } else { MAX_LOG_BYTES };
         let Some((file, size)) = self.log.as_mut().filter(|it| it.1 <= limit) else { return };
-        let mut text = format!("{heading}\n{}", output.text()).trim_end().to_owned() + "\n";
+        let mut text =
+            redact(&format!("{heading}\n{}", output.text())).trim_end().to_owned() + "\n";
         if *size + text.len() as u64 > limit {
             text += "--- the log has reached a limit, so later commands may be missing\n";
         }
@@ -525,7 +531,7 @@ impl Drop for CommandPool<'_> {
         self.running.clear();
         if let Some(exchange) = &self.exchange {
             exchange.kill_remaining_processes();
-            // What a command has made undeletable stays in the run's directory.
+            // What a command has made undeletable stays.
             let _ = fs::remove_dir_all(exchange.path());
         }
     }

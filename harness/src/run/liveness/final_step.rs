@@ -230,10 +230,9 @@ impl Run {
     /// Returns a largest minority without which the others must serve, and some node is needed for the
     /// first time. It has the leader only if there is no other.
     fn next_minority(&self, rounds: &Rounds) -> Option<BTreeSet<Node>> {
-        let liveness = self
-            .liveness
-            .as_ref()
-            .filter(|state| !state.is_stopped && state.updates.has_template())?;
+        let liveness = self.liveness.as_ref().filter(|state| {
+            !state.is_stopped && !state.is_limited_to_schedule && state.updates.has_template()
+        })?;
         let members = self.faults.counted_members();
         let size = members.len().saturating_sub(1) / 2;
         let untested = never_needed(&members, &rounds.tried);
@@ -284,6 +283,8 @@ impl Run {
         let can_write = liveness.updates.has_template() && !rounds.rejects_writes;
         let reason = if liveness.is_stopped {
             "; the run was stopped first"
+        } else if liveness.is_limited_to_schedule {
+            "; nodes that were already running get only the faults of the schedule"
         } else if can_write && self.faults.lacks_only_claim() {
             "; the store does not claim to survive any minority (survives_minority)"
         } else {

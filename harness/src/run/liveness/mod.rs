@@ -24,7 +24,7 @@ use super::{Run, fault_log, longest_failover, nanoseconds};
 use crate::facts::at_time;
 use crate::judge::MAJORITY_STALLED;
 use crate::operation::Answer;
-use crate::plan::Plan;
+use crate::plan::{Hosting, Plan};
 use crate::run_files::redaction::redact;
 use crate::system::System;
 use crate::text::figures::span;
@@ -58,6 +58,8 @@ pub(super) struct Liveness {
     /// The time that the final writes get, if the user has set one.
     recovery_timeout: Option<Duration>,
     has_random_faults: bool,
+    /// Whether the nodes were already running, and the user has chosen every fault that they get.
+    is_limited_to_schedule: bool,
     /// The latest time at which a successful operation of the workload was invoked.
     last_success: u64,
     /// The node of each client.
@@ -117,6 +119,8 @@ impl Run {
             longest_failover: nanoseconds(longest_failover(system)),
             recovery_timeout,
             has_random_faults: matches!(plan.faults, FaultPlan::Drawn { .. }),
+            is_limited_to_schedule: system.hosting() == Hosting::External
+                && matches!(plan.faults, FaultPlan::Given(_)),
             last_success: 0,
             homes: Vec::new(),
             failed_writes: 0,

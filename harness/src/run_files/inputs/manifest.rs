@@ -5,7 +5,10 @@ use std::{fs, io};
 
 use serde::{Deserialize, Serialize};
 
+use super::project::Commit;
+use super::saving::read_without_credentials;
 use super::{INPUTS_DIR, MANIFEST, canonical_directory, path_error, sha256, split_path};
+use crate::run_files::run_dir::is_output_directory;
 
 /// The record of a run's inputs. All paths except [`SavedFile::name`] are absolute.
 #[derive(Debug, Serialize, Deserialize)]
@@ -27,6 +30,18 @@ pub(super) struct Manifest {
     /// The mounted directories of which some files were not saved.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) incomplete_directories: Vec<PathBuf>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) commit: Option<Commit>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) source: Option<Source>,
+}
+
+/// The source files of the project.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Source {
+    pub(super) checksum: String,
+    /// The first of those that no command names, relative to the project.
+    pub(super) unsaved: Vec<PathBuf>,
 }
 
 /// A file that the system's name or settings refer to.
@@ -34,8 +49,8 @@ pub(super) struct Manifest {
 pub(super) struct SavedFile {
     /// The original file's path, as it appears in the system's name and settings.
     pub(super) name: String,
-    /// The file name of the copy.
-    pub(super) copy: String,
+    /// The file name of the copy. A private file has none.
+    pub(super) copy: Option<String>,
     /// The directory of the original file.
     pub(super) directory: PathBuf,
 }
@@ -63,7 +78,7 @@ pub(super) struct Program {
     /// Recorded because archives and upload services often drop a file's mode.
     pub(super) is_executable: bool,
     pub(super) is_secret: bool,
-    /// Whether this is one of the [supporting files](super::Inputs::supporting_files).
+    /// Whether no command names the file.
     pub(super) is_supporting: bool,
     /// Whether the file is recorded only because it is [mounted](super::Inputs::mounted_files).
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -104,9 +119,9 @@ impl SavedInputs {
 
 impl Manifest {
     /// Returns the project directory of the run that is now at `run`. If the run or the project has
-    /// moved, there are three candidates: the old project directory, the same location relative to
-    /// the run, and the working directory. The last two must have the run's store file or all of
-    /// its programs, unchanged. The first candidate with the most unchanged programs is chosen.
+    /// moved, the candidates are the old project directory, the same location relative to the run,
+    /// and the [nearby ones](Self::nearby_projects). All but the first must have the run's store file
+    /// or all of its programs, unchanged. The first candidate with the most unchanged programs is chosen.
     fn find_project(&self, run: &Path, inputs_dir: &Path) -> Option<PathBuf> {
         if run == self.run_directory && self.project.is_dir() {
             return Some(self.project.clone());
@@ -125,10 +140,8 @@ impl Manifest {
                 .fold((0, 0), |(same, present), is_same| (same + usize::from(is_same), present + 1))
         };
         let has_file = |project: &Path, file: &SavedFile| {
-            let now = sha256(&self.relocated_path(&file.original(), project)).ok();
-            file.directory.starts_with(&self.project)
-                && now.is_some()
-                && now == sha256(&inputs_dir.join(&file.copy)).ok()
+            let now = self.relocated_path(&file.original(), project);
+            file.directory.starts_with(&self.project) && self.is_unchanged(file, &now, inputs_dir)
         };
         let is_same_project = |project: &PathBuf| {
             // A run of an earlier release has no scripts to fall back on, so changed ones will do.
@@ -140,17 +153,51 @@ impl Manifest {
                 && (self.files.iter().any(|file| has_file(project, file))
                     || found == own.len() && (found > 0 || is_any_enough))
         };
-        let moved = [relative_to_run, std::env::current_dir().ok()].into_iter().flatten();
+        let moved = relative_to_run.into_iter().chain(self.nearby_projects(run));
         let original = Some(self.project.clone()).filter(|it| it.is_dir());
         // Reversed because `max_by_key` returns the last of equal elements.
         original.into_iter().chain(moved.filter(is_same_project)).rev().max_by_key(score)
     }
 
-    /// Returns the new location of `path` after the project has moved to `project`.
-    pub(super) fn relocated_path(&self, path: &Path, project: &Path) -> PathBuf {
-        match path.strip_prefix(&self.project) {
-            Ok(inside) => project.components().chain(inside.components()).collect(),
-            Err(_) => path.to_owned(),
+    /// Returns the places where someone who was sent `run` may have the project: the working directory,
+    /// and the directories in it and beside the run, each also as a clone of the repository.
+    fn nearby_projects(&self, run: &Path) -> Vec<PathBuf> {
+        let parents = std::env::current_dir().into_iter().chain(run.parent().map(Path::to_owned));
+        let mut directories = Vec::new();
+        for parent in parents {
+            let entries = fs::read_dir(&parent).into_iter().flatten().flatten();
+            let mut inside: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
+            inside.retain(|path| path.is_dir() && !is_output_directory(path));
+            inside.sort();
+            directories.extend([parent].into_iter().chain(inside));
         }
+        let in_repository =
+            self.commit.iter().flat_map(|commit| self.project.strip_prefix(&commit.repository));
+        let in_clones = in_repository
+            .flat_map(|inside| directories.iter().map(move |clone| clone.join(inside)));
+        in_clones
+            .chain(directories.iter().cloned())
+            .map(|path| canonical_directory(&path))
+            .collect()
+    }
+
+    /// Returns whether the file at `path` is what the run saved of `file` in `inputs_dir`. Any file may
+    /// be the one of which it saved nothing.
+    pub(super) fn is_unchanged(&self, file: &SavedFile, path: &Path, inputs_dir: &Path) -> bool {
+        let Some(copy) = &file.copy else { return path.is_file() };
+        let read = |path: &Path| read_without_credentials(path, self.runs_in_project).ok();
+        path.is_file() && read(path).is_some_and(|now| Some(now) == read(&inputs_dir.join(copy)))
+    }
+
+    /// Returns the new location of `path` after the project has moved to `project`, along with its
+    /// repository.
+    pub(super) fn relocated_path(&self, path: &Path, project: &Path) -> PathBuf {
+        let top = self.commit.as_ref().map_or(&self.project, |commit| &commit.repository);
+        let mut moves = self.project.ancestors().zip(project.ancestors());
+        let relocate = |(then, now): (&Path, &Path)| {
+            let inside = path.strip_prefix(then).ok().filter(|_| then.starts_with(top))?;
+            Some(now.components().chain(inside.components()).collect())
+        };
+        moves.find_map(relocate).unwrap_or_else(|| path.to_owned())
     }
 }

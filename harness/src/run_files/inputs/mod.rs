@@ -1,21 +1,23 @@
-//! Saves a run's input files in its directory, so that `rashomon again` repeats exactly that run,
-//! even on another machine.
+//! Saves a run's input files in its directory, so that `rashomon again` repeats that run, even on
+//! another machine.
 //!
-//! Store files and configurations are copied to `inputs/`, and the small files that they name to
-//! `inputs/files/`. Binaries, large files and secrets are not copied, so `inputs/manifest.json`
-//! records their checksums. Files that binaries load are not tracked.
+//! A run may be shared, so it copies only what is asked for: the store file or configuration to
+//! `inputs/`, and the scripts that commands name and the listed files to `inputs/files/`. For other
+//! named files, and for the project's source as a whole, `inputs/manifest.json` records checksums.
 //!
 //! | module | purpose |
 //! |---|---|
 //! | `checksum` | the checksums of files |
+//! | `project` | the commit and the source files of the project |
 //! | `manifest` | the record of the inputs, and finding their project again |
 //! | `saving` | choosing and copying the files |
-//! | `secrets` | recognising the files that hold secrets |
+//! | `secrets` | recognising the files that hold secrets, and the secrets in them |
 //! | `restoring` | the settings and warnings of a repeated run |
 //! | `workspace` | a directory of the saved files, which stands in for a missing project |
 
 mod checksum;
 mod manifest;
+mod project;
 mod restoring;
 mod saving;
 mod secrets;
@@ -26,22 +28,23 @@ use std::ffi::OsStr;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::time::SystemTime;
 
 use super::run_dir::RunDir;
-use crate::run_files::redaction::{Secret, register_unless_public};
 use crate::system::System;
 use crate::workload::WorkloadName;
 use checksum::sha256;
 pub(crate) use checksum::{own_checksum, short_checksum};
 use manifest::SavedInputs;
+use project::ProjectFiles;
+pub(crate) use project::has_source_extension;
 pub use restoring::restore;
 #[doc(hidden)]
 pub use restoring::{RestoreOptions, restore_with};
+use saving::Selection;
 pub use saving::save;
 pub(crate) use saving::save_inputs;
 #[doc(hidden)]
-pub use saving::{MAX_FILES, entries, files_below, is_installed, read_copyable, save_and_warn};
+pub use saving::{MAX_FILES, files_below, is_installed, save_and_warn};
 #[cfg(target_os = "linux")]
 pub(super) use secrets::looks_secret;
 pub(super) use workspace::WORKSPACES_DIR;
@@ -50,6 +53,8 @@ const INPUTS_DIR: &str = "inputs";
 const MANIFEST: &str = "manifest.json";
 /// The subdirectory of [`INPUTS_DIR`] for scripts and the other files that the inputs name.
 const FILES_DIR: &str = "files";
+/// The name of the checksum of the project's source files. Messages say that it has "changed".
+const PROJECT_SOURCE: &str = "the project's source";
 
 /// The files and binaries that a [`System`] depends on.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -58,21 +63,20 @@ pub struct Inputs {
     /// Paths of the files to copy, written exactly as they appear in the system's
     /// [name](System::name).
     pub files: Vec<PathBuf>,
-    /// The binaries and scripts that the system runs. A name without a directory is looked up in
-    /// `PATH`.
+    /// The binaries, scripts and other files that the system's commands name. Only scripts are
+    /// copied. A name without a directory is looked up in `PATH`.
     pub programs: Vec<PathBuf>,
-    /// Further files that the programs or configurations probably read, such as imported modules.
+    /// Further files that define the system, such as Compose files and a configuration's includes.
     #[doc(hidden)]
     pub supporting_files: Vec<PathBuf>,
-    /// The files and directories that the user asked to save. Their files must also be in
-    /// `supporting_files`. A file that is itself listed is saved even if it looks like a secret.
+    /// The files and directories that the user asked to save, wherever they are. A file that is itself
+    /// listed is saved even if it is private or looks like a secret.
     #[doc(hidden)]
     pub listed_files: Vec<PathBuf>,
-    /// The directories that nodes mount. Only their files in `supporting_files` are saved.
+    /// The directories that nodes mount. A file is not saved only because it is in one.
     #[doc(hidden)]
     pub mounted_directories: Vec<PathBuf>,
-    /// The files that nodes mount singly. They are recorded, but saved only if they are also in
-    /// `supporting_files`.
+    /// The files that nodes mount singly. A file is recorded, but not saved, because it is one.
     #[doc(hidden)]
     pub mounted_files: Vec<PathBuf>,
     /// The system's project directory, if that is not the working directory.
@@ -92,34 +96,31 @@ impl Inputs {
         inputs
     }
 
-    /// Hides the secrets in the variables that the user's programs inherit, except those that their
-    /// saved files spell out. Fails if they are too long.
-    pub(crate) fn hide_inherited_secrets(&self) -> Result<(), String> {
-        let inherited = std::env::vars_os().filter(|_| *self != Inputs::default());
-        let secrets = Vec::from_iter(inherited.flat_map(|(name, value)| {
-            Secret::in_variable(&name.to_string_lossy(), &value.to_string_lossy())
-        }));
-        let project = canonical_directory(self.project.as_deref().unwrap_or(Path::new(".")));
-        let named = self
-            .programs
-            .iter()
-            .chain(&self.supporting_files)
-            .take(MAX_FILES)
-            .filter(|_| !secrets.is_empty());
-        let scripts =
-            named.filter_map(|file| read_copyable(&fs::canonicalize(file).ok()?, &project, &[]));
-        let saved = Vec::from_iter(self.files.iter().flat_map(fs::read).chain(scripts));
-        register_unless_public(&secrets, &String::from_utf8_lossy(&saved.concat()))
+    /// Returns the canonical directory of the project.
+    fn project_directory(&self) -> PathBuf {
+        canonical_directory(self.project.as_deref().unwrap_or(Path::new(".")))
+    }
+
+    /// Returns whether the system's commands run in the project's directory.
+    fn runs_in_project(&self) -> bool {
+        self.project.is_some() || self.needs_working_directory
+    }
+
+    /// Returns the files of the project, or none if the system does not run there.
+    fn project_files(&self) -> ProjectFiles {
+        match self.runs_in_project() {
+            true => ProjectFiles::of(&self.project_directory()),
+            false => ProjectFiles::default(),
+        }
     }
 
     /// Returns the checksums that a run records, under names that do not depend on the machine. Also
     /// returns whether they seem to cover all that is tested.
     pub(crate) fn checksums(&self) -> (BTreeMap<String, String>, bool) {
         // A file with a secret has no checksum. Each run reports an error here.
-        _ = self.hide_inherited_secrets();
-        let project = canonical_directory(self.project.as_deref().unwrap_or(Path::new(".")));
-        let runs_in_project = self.project.is_some() || self.needs_working_directory;
-        let (programs, ..) = saving::read_programs(self, &project, runs_in_project);
+        _ = self.hide_secrets();
+        let (project, runs_in_project) = (self.project_directory(), self.runs_in_project());
+        let Selection { programs, over_limit, .. } = Selection::of(self);
         let of_file =
             |file: &PathBuf| (file.display().to_string(), sha256(file).unwrap_or_default());
         let mut checksums: BTreeMap<_, _> = self.files.iter().map(of_file).collect();
@@ -128,6 +129,9 @@ impl Inputs {
             let name = inside.map_or_else(|_| program.name(), |path| path.display().to_string());
             *checksums.entry(name).or_default() += &program.sha256;
         }
+        let project_files = self.project_files();
+        checksums
+            .extend(project_files.checksum().map(|checksum| (PROJECT_SOURCE.into(), checksum)));
         let has_variables = |file| fs::read_to_string(file).is_ok_and(|text| text.contains("${"));
         // A command such as `cargo run` or `pytest` does not name the code that it runs.
         let names_its_code = programs.iter().any(|file| !file.is_in_path && !file.is_supporting);
@@ -146,20 +150,9 @@ impl Inputs {
             && !self.files.iter().any(has_variables)
             && !programs.iter().any(|program| program.is_secret)
             && self.mounted_directories.is_empty()
-            && self.supporting_files.len() <= MAX_FILES;
+            && !project_files.is_cut_short
+            && over_limit.is_none();
         (checksums, is_complete)
-    }
-
-    /// Returns a file or program that was modified after `time`.
-    #[doc(hidden)]
-    pub fn modified_after(&self, time: SystemTime) -> Option<PathBuf> {
-        let programs = self.programs.iter().filter_map(|it| match it.components().count() {
-            1 => find_in_path(it.as_os_str()),
-            _ => Some(it.clone()),
-        });
-        let files = self.files.iter().chain(&self.supporting_files).chain(&self.mounted_files);
-        let mut files = files.cloned().chain(programs);
-        files.find(|it| it.metadata().and_then(|it| it.modified()).is_ok_and(|it| it > time))
     }
 }
 
@@ -216,7 +209,8 @@ pub fn original_directory(file: &Path) -> Option<PathBuf> {
     let (inputs_dir, name) = split_path(file);
     let run = inputs_dir.parent().filter(|_| inputs_dir.ends_with(INPUTS_DIR))?;
     let SavedInputs { manifest, project, .. } = SavedInputs::open(run).ok()??;
-    let file = manifest.files.iter().find(|file| name == OsStr::new(&file.copy))?;
+    let file =
+        manifest.files.iter().find(|file| file.copy.as_deref().map(OsStr::new) == Some(name))?;
     Some(manifest.relocated_path(&file.directory, project.as_ref().unwrap_or(&manifest.project)))
 }
 

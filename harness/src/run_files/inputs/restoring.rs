@@ -1,14 +1,17 @@
 //! Works out the settings for repeating a run, and how it will differ from the original.
 //!
-//! The store file or configuration is always the saved copy. Scripts are the project's current
+//! The store file or configuration is the saved copy, if there is one. Scripts are the project's current
 //! ones, so that a fix can be tested, unless the project or one of its scripts is gone.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use super::manifest::{Program, SavedInputs};
+use super::project::ProjectFiles;
 use super::workspace::Workspace;
 use super::{Restored, RunDir, find_in_path, path_error, sha256};
+use crate::run_files::redaction::credentials::withhold_from_file;
+use crate::text::text_file;
 
 /// The choices of someone who repeats a run.
 #[derive(Clone, Debug, Default)]
@@ -53,7 +56,7 @@ pub fn restore_with(
     check_replacements(saved.as_ref().map_or(&[], |it| &it.manifest.programs), options)?;
     let Some(saved) = saved else {
         let settings = ["config=", "program=", "bin="].iter().any(|it| store.contains(it));
-        if settings || store.split(':').any(crate::text::text_file::is_toml) {
+        if settings || store.split(':').any(text_file::is_toml) {
             let warning = format!("the run has no copies or checksums of the files in `{store}`");
             restored.warnings.push(format!("{warning}; the current files are used"));
         }
@@ -89,6 +92,7 @@ pub fn restore_with(
             "the project directory was {then} for the original run, and is now {now}"
         ));
     }
+    restored.warnings.extend(restorer.difference_of_source());
     for program in manifest.programs.iter().filter(|it| !it.is_copied || workspace.is_none()) {
         restorer.restore_program(program, workspace.is_some(), &mut restored)?;
     }
@@ -162,6 +166,40 @@ impl Restorer<'_> {
         Some(format!("{} is replaced by {}", moved.name(), self.locate(moved).display()))
     }
 
+    /// Says how the project's source differs from the original run's, and where to get that.
+    fn difference_of_source(&self) -> Option<String> {
+        let manifest = &self.saved.manifest;
+        let source = manifest.source.as_ref()?;
+        let Some(project) = &self.saved.project else {
+            let names: Vec<_> = source.unsaved.iter().map(|path| path.to_string_lossy()).collect();
+            let (names, remedy) = (names.join(", "), self.how_to_get_project());
+            return (!names.is_empty()).then(|| {
+                format!("the run lacks source files that its scripts may need, such as {names}; {remedy}")
+            });
+        };
+        // A changed script has its own warning.
+        let has_changed = |program: &Program| {
+            program.is_copied
+                && sha256(&self.locate(program)).ok().as_ref() != Some(&program.sha256)
+        };
+        let is_same = ProjectFiles::of(project).checksum().as_ref() == Some(&source.checksum);
+        (!is_same && !manifest.programs.iter().any(has_changed)).then(|| {
+            let commit = manifest
+                .commit
+                .iter()
+                .map(|commit| format!(", which had commit {} checked out", commit.id));
+            let (project, commit) = (project.display(), commit.collect::<String>());
+            format!("the source in {project} has changed since the original run{commit}")
+        })
+    }
+
+    fn how_to_get_project(&self) -> String {
+        match &self.saved.manifest.commit {
+            Some(commit) => format!("check out commit {} of its project beside the run", commit.id),
+            None => "put its project beside the run".to_owned(),
+        }
+    }
+
     fn path_in_project(&self, program: &Program) -> PathBuf {
         self.saved.manifest.relocated_path(&program.path, self.project)
     }
@@ -199,8 +237,17 @@ impl Restorer<'_> {
     ) -> io::Result<()> {
         let SavedInputs { manifest, inputs_dir, .. } = self.saved;
         for file in &manifest.files {
-            let copy = inputs_dir.join(&file.copy);
+            let original = manifest.relocated_path(&file.original(), self.project);
+            let copy = file.copy.as_ref().map_or(original.clone(), |copy| inputs_dir.join(copy));
+            if file.copy.is_none() && !original.is_file() {
+                let (name, remedy) = (original.display(), self.how_to_get_project());
+                return Err(io::Error::other(format!(
+                    "{name} is missing, and was not saved because other users could not read it; {remedy}"
+                )));
+            }
             fs::metadata(&copy).map_err(|error| path_error("read", &copy, &error))?;
+            // The copy has variables in place of the original's credentials.
+            withhold_from_file(&text_file::read(&original).unwrap_or_default());
             let unpacked = workspace.and_then(|it| it.location(&file.original()));
             let used = unpacked.as_ref().unwrap_or(&copy);
             let Some(store) = replace_path(&restored.store, &file.name, used) else {
@@ -209,8 +256,7 @@ impl Restorer<'_> {
                 continue;
             };
             restored.store = store;
-            let original = manifest.relocated_path(&file.original(), self.project);
-            if sha256(&original).is_ok_and(|now| sha256(&copy).is_ok_and(|then| now != then)) {
+            if original.is_file() && !manifest.is_unchanged(file, &original, inputs_dir) {
                 let original = original.display();
                 restored.warnings.push(format!(
                     "{original} has changed; the copy saved with the original run is used"
@@ -256,7 +302,7 @@ impl Restorer<'_> {
         let is_needed = (manifest.runs_in_project || is_in_settings) && !program.is_copied;
         if is_needed && !path.exists() {
             if program.is_secret {
-                message += ", and was not saved because it looks like a secret";
+                message += ", and was not saved because it is private or looks like a secret";
             }
             message += &match program.is_in_path && !is_in_settings {
                 true => format!("; install {name}, or add its directory to PATH"),

@@ -1,17 +1,21 @@
 //! Chooses the input files that a run keeps, and copies them.
 
+use std::os::unix::fs::MetadataExt;
 use std::path::{Component, Path, PathBuf};
 use std::{fs, io};
 
-use super::manifest::{Manifest, Program, SavedFile};
-use super::secrets::looks_secret;
+use super::manifest::{Manifest, Program, SavedFile, Source};
+use super::project::{Commit, has_source_extension};
+use super::secrets::{is_private, looks_secret};
 use super::{
     FILES_DIR, INPUTS_DIR, Inputs, MANIFEST, RunDir, canonical_directory, find_in_path,
     original_directory, path_error, sha256, split_path,
 };
+use crate::run_files::redaction::credentials::copy_without_credentials;
 use crate::run_files::redaction::is_secret_file;
 use crate::run_files::run_dir::is_output_directory;
 use crate::system::System;
+use crate::text::text_file;
 
 /// Maximum size of a copied script or other named file, in bytes.
 const MAX_FILE_BYTES: u64 = 1 << 20;
@@ -21,6 +25,8 @@ const MAX_TOTAL_BYTES: usize = 8 << 20;
 pub const MAX_FILES: usize = 256;
 /// Maximum number of entries that are read from a directory, or from a listed tree.
 const MAX_ENTRIES: usize = 4_096;
+/// Maximum number of the project's other source files that the manifest names.
+const MAX_NAMED_SOURCES: usize = 10;
 
 /// The directories of installed software and of the machine's own settings.
 const SYSTEM_DIRECTORIES: [&str; 11] =
@@ -28,8 +34,8 @@ const SYSTEM_DIRECTORIES: [&str; 11] =
 /// The first bytes of ELF and Mach-O binaries.
 const BINARY_MAGIC: [&[u8]; 3] = [b"\x7fELF", b"\xcf\xfa\xed\xfe", b"\xca\xfe\xba\xbe"];
 
-/// Copies the store file and configuration of `system` into `directory`, with the small files that
-/// they name. Records the working directory and the checksums of the binaries. Writes nothing for a
+/// Copies the store file and configuration of `system` into `directory`, with the scripts that
+/// they name. Records the project's version and the checksums of other files. Writes nothing for a
 /// system without inputs, such as a built-in store.
 ///
 /// # Errors
@@ -55,21 +61,25 @@ pub(crate) fn save_inputs(inputs: &Inputs, directory: &RunDir) -> io::Result<Opt
     let (inputs_dir, working_directory) =
         (directory.path().join(INPUTS_DIR), std::env::current_dir()?);
     fs::create_dir_all(&inputs_dir)?;
-    let project = canonical_directory(inputs.project.as_deref().unwrap_or(&working_directory));
+    let (project, runs_in_project) = (inputs.project_directory(), inputs.runs_in_project());
     let mut files: Vec<SavedFile> = Vec::new();
     for file in &inputs.files {
         let mut copy = RunDir::file_name(&file.file_name().unwrap_or_default().to_string_lossy());
         while [MANIFEST, FILES_DIR].contains(&&*copy)
-            || files.iter().any(|other| other.copy == copy)
+            || files.iter().any(|other| other.copy.as_ref() == Some(&copy))
         {
             copy.insert(0, '_');
         }
-        fs::copy(file, inputs_dir.join(&copy)).map_err(|error| path_error("copy", file, &error))?;
+        let contents = contents_to_save(file, inputs);
+        let contents = contents.map_err(|error| path_error("copy", file, &error))?;
+        if let Some(bytes) = &contents {
+            fs::write(inputs_dir.join(&copy), bytes)?;
+        }
         let directory = original_directory(file).unwrap_or_else(|| split_path(file).0);
-        files.push(SavedFile { name: file.display().to_string(), copy, directory });
+        let (name, copy) = (file.display().to_string(), contents.map(|_| copy));
+        files.push(SavedFile { name, copy, directory });
     }
-    let runs_in_project = inputs.project.is_some() || inputs.needs_working_directory;
-    let (programs, contents, over_limit) = read_programs(inputs, &project, runs_in_project);
+    let Selection { programs, contents, over_limit } = Selection::of(inputs);
     let is_recorded = |file: &PathBuf| {
         let path = locate(file, inputs, &project).unwrap_or_default();
         programs.iter().any(|program| program.path == path)
@@ -99,7 +109,18 @@ pub(crate) fn save_inputs(inputs: &Inputs, directory: &RunDir) -> io::Result<Opt
         };
         write().map_err(|error| path_error("copy", &program.path, &error))?;
     }
+    let project_files = inputs.project_files();
+    let source = project_files.checksum().map(|checksum| {
+        let is_unsaved = |path: &&PathBuf| {
+            has_source_extension(path) && programs.iter().all(|program| program.path != **path)
+        };
+        let unsaved = project_files.sources.iter().filter(is_unsaved).take(MAX_NAMED_SOURCES);
+        let unsaved = unsaved.flat_map(|path| path.strip_prefix(&project)).map(Path::to_owned);
+        Source { checksum, unsaved: unsaved.collect() }
+    });
     let manifest = Manifest {
+        commit: runs_in_project.then(|| Commit::of(&project)).flatten(),
+        source,
         needs_working_directory: inputs.needs_working_directory,
         run_directory: fs::canonicalize(directory.path())?,
         root: Some(root),
@@ -114,8 +135,7 @@ pub(crate) fn save_inputs(inputs: &Inputs, directory: &RunDir) -> io::Result<Opt
         inputs_dir.join(MANIFEST),
         serde_json::to_vec_pretty(&crate::run_files::version::Versioned::new(manifest))?,
     )?;
-    let unsearched = inputs.supporting_files.get(MAX_FILES).cloned();
-    Ok(over_limit.or(unsearched).map(|path| {
+    Ok(over_limit.map(|path| {
         format!(
             "not every input file was saved, starting with {}; a run saves at most {MAX_FILES} \
              files, of {} MiB each and {} MiB in total",
@@ -124,6 +144,29 @@ pub(crate) fn save_inputs(inputs: &Inputs, directory: &RunDir) -> io::Result<Opt
             MAX_TOTAL_BYTES >> 20
         )
     }))
+}
+
+/// Returns what a run saves of the store file or configuration `file`: nothing if it is private and not
+/// listed, and no credentials.
+pub(super) fn contents_to_save(file: &Path, inputs: &Inputs) -> io::Result<Option<Vec<u8>>> {
+    let is_listed = inputs.listed_files.iter().any(|listed| split_path(listed) == split_path(file));
+    // The mode of an earlier copy depends on the umask of whoever made or unpacked it.
+    if is_private(file, &split_path(file).0) && !is_listed && !super::is_saved_copy(file) {
+        return Ok(None);
+    }
+    read_without_credentials(file, inputs.project.is_some()).map(Some)
+}
+
+/// Reads `file`. Only in a store file can a variable stand for a credential.
+pub(super) fn read_without_credentials(file: &Path, is_store_file: bool) -> io::Result<Vec<u8>> {
+    if is_store_file && text_file::is_toml(&file.to_string_lossy()) {
+        let text = text_file::read(file)?;
+        let copy = copy_without_credentials(&text);
+        if copy != text {
+            return Ok(copy.into_bytes());
+        }
+    }
+    fs::read(file)
 }
 
 /// Returns the path under which `file` is saved. Test runners choose files by their extensions, so a
@@ -136,68 +179,104 @@ pub(super) fn name_of_copy(file: &Path) -> PathBuf {
     copy.into()
 }
 
-/// Describes the programs and supporting files of `inputs`. Also returns the contents of those that
-/// are to be copied, in the same order, and the first file that a limit excluded.
-pub(super) fn read_programs(
-    inputs: &Inputs,
-    project: &Path,
-    runs_in_project: bool,
-) -> (Vec<Program>, Vec<Vec<u8>>, Option<PathBuf>) {
-    let locate = |files: &[PathBuf], is_supporting| {
-        let locate = |given: &PathBuf| Some((locate(given, inputs, project)?, given.clone()));
-        let mut located: Vec<_> = files.iter().filter_map(locate).collect();
-        located.sort();
-        located.into_iter().map(move |(path, given)| (path, given, is_supporting))
-    };
-    let (mut programs, mut contents) = (Vec::<Program>::new(), Vec::<Vec<u8>>::new());
-    let listed: Vec<PathBuf> = locate(&inputs.listed_files, true).map(|it| it.0).collect();
-    let mut supporting: Vec<_> = locate(&inputs.supporting_files, true).collect();
-    let is_wanted = |path: &Path| listed.iter().any(|it| path.starts_with(it));
-    // If a limit is reached, guessed files are dropped before listed ones.
-    rashomon_checker::sort::by(&mut supporting, |(path, ..)| !is_wanted(path));
-    let mut over_limit = None;
-    let needed = Vec::from_iter(locate(&inputs.programs, false).chain(supporting));
-    let needed_count = needed.len();
-    let files = needed.into_iter().chain(locate(&inputs.mounted_files, true));
-    for (index, (path, given, is_supporting)) in files.enumerate() {
-        if programs.iter().any(|it| it.path == path) {
-            continue;
-        }
-        let Ok(checksum) = sha256(&path) else { continue };
-        let is_own = path.starts_with(project) && project.parent().is_some();
-        let is_in_path = !is_own && path.file_name().and_then(find_in_path).as_ref() == Some(&path);
-        // A database's own start script works only inside its installation.
-        let is_listed = listed.contains(&path);
-        let is_portable = is_listed
-            || (runs_in_project || is_supporting)
-                && (is_own || !is_in_path && (!is_installed(&path) || !runs_in_project));
-        let small = read_small(&path).filter(|_| is_portable);
-        let is_secret = is_secret_file(&path)
-            || !is_listed
-                && small.as_ref().is_some_and(|bytes| looks_secret(&path, project, bytes));
-        let total: usize = contents.iter().map(Vec::len).sum();
-        let is_only_mounted = index >= needed_count;
-        let mut bytes = small.filter(|_| !is_secret && !is_only_mounted);
-        let excess =
-            bytes.take_if(|it| contents.len() >= MAX_FILES || total + it.len() > MAX_TOTAL_BYTES);
-        let is_large = || fs::metadata(&path).is_ok_and(|it| it.len() > MAX_FILE_BYTES);
-        if excess.is_some() || is_wanted(&path) && is_large() {
-            over_limit.get_or_insert_with(|| path.clone());
-        }
-        programs.push(Program {
-            alias: Some(given).filter(|it| it.is_absolute() && *it != path),
-            sha256: if is_secret { String::new() } else { checksum },
-            is_copied: bytes.is_some(),
-            is_executable: is_executable(&path),
-            is_in_path,
-            is_secret,
-            is_supporting,
-            is_only_mounted,
-            path,
+/// Why a file is among the inputs, from the best reason to copy it to the worst.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Role {
+    Listed,
+    InListedDirectory,
+    Supporting,
+    Named,
+    Mounted,
+}
+
+/// The files that the inputs name, and which of them a run copies.
+#[derive(Default)]
+pub(super) struct Selection {
+    pub(super) programs: Vec<Program>,
+    /// The contents of the programs that are copied, in the same order.
+    pub(super) contents: Vec<Vec<u8>>,
+    /// The first file that a limit excluded.
+    pub(super) over_limit: Option<PathBuf>,
+}
+
+impl Selection {
+    pub(super) fn of(inputs: &Inputs) -> Self {
+        let project = inputs.project_directory();
+        let listed = inputs.listed_files.iter().flat_map(|listed| {
+            let role = if listed.is_dir() { Role::InListedDirectory } else { Role::Listed };
+            files_below(listed).into_iter().map(move |file| (role, file))
         });
-        contents.extend(bytes);
+        let others = [
+            (Role::Supporting, &inputs.supporting_files),
+            (Role::Named, &inputs.programs),
+            (Role::Mounted, &inputs.mounted_files),
+        ];
+        let others = others.map(|(role, files)| files.iter().map(move |file| (role, file.clone())));
+        let located =
+            |(role, given): (Role, PathBuf)| Some((role, locate(&given, inputs, &project)?, given));
+        let mut files: Vec<_> =
+            listed.chain(others.into_iter().flatten()).filter_map(located).collect();
+        files.sort();
+        let is_named =
+            |path: &PathBuf| files.iter().any(|file| (file.0, &file.1) == (Role::Named, path));
+        let mut selection = Selection::default();
+        for (role, path, given) in &files {
+            if selection.programs.iter().all(|program| program.path != *path) {
+                let program = Program {
+                    alias: Some(given.clone()).filter(|given| given.is_absolute() && given != path),
+                    is_executable: fs::metadata(path).is_ok_and(|file| file.mode() & 0o111 != 0),
+                    is_supporting: !is_named(path),
+                    is_only_mounted: *role == Role::Mounted,
+                    path: path.clone(),
+                    ..Program::default()
+                };
+                selection.add(program, *role, inputs, &project);
+            }
+        }
+        selection
     }
-    (programs, contents, over_limit)
+
+    /// Completes and adds `program`, unless its file cannot be read.
+    fn add(&mut self, mut program: Program, role: Role, inputs: &Inputs, project: &Path) {
+        let path = &program.path;
+        let Ok(checksum) = sha256(path) else { return };
+        let is_own = path.starts_with(project) && project.parent().is_some();
+        program.is_in_path =
+            !is_own && path.file_name().and_then(find_in_path).as_ref() == Some(path);
+        // A database's own start script works only inside its installation.
+        let is_foreign =
+            role == Role::Named && (!inputs.runs_in_project() || !is_own && is_installed(path));
+        let small = read_small(path).filter(|_| !program.is_in_path && !is_foreign);
+        let is_script = small.as_ref().is_some_and(|bytes| {
+            bytes.starts_with(b"#!") || program.is_executable || has_source_extension(path)
+        });
+        let is_private = role != Role::Listed && is_private(path, project);
+        let seems_secret =
+            |bytes: &Vec<u8>| is_private && !is_script || looks_secret(path, project, bytes);
+        program.is_secret = is_secret_file(path)
+            || role != Role::Listed && small.as_ref().is_some_and(seems_secret);
+        // A link may lead out of the project.
+        let is_inside = is_own && path.canonicalize().is_ok_and(|real| real.starts_with(project));
+        let is_wanted = match role {
+            Role::Listed | Role::InListedDirectory => true,
+            Role::Supporting => is_inside,
+            Role::Named => is_inside && is_script,
+            Role::Mounted => false,
+        };
+        let mut bytes = small.filter(|_| is_wanted && !is_private && !program.is_secret);
+        let total: usize = self.contents.iter().map(Vec::len).sum();
+        let excess = bytes.take_if(|bytes| {
+            self.contents.len() >= MAX_FILES || total + bytes.len() > MAX_TOTAL_BYTES
+        });
+        let is_large = || fs::metadata(path).is_ok_and(|file| file.len() > MAX_FILE_BYTES);
+        if excess.is_some() || role <= Role::InListedDirectory && is_large() {
+            self.over_limit.get_or_insert_with(|| path.clone());
+        }
+        program.sha256 = if program.is_secret { String::new() } else { checksum };
+        program.is_copied = bytes.is_some();
+        self.programs.push(program);
+        self.contents.extend(bytes);
+    }
 }
 
 /// Returns the absolute path of a program. Symbolic links below the project directory are kept,
@@ -239,7 +318,7 @@ pub fn files_below(path: &Path) -> Vec<PathBuf> {
 }
 
 /// Returns the sorted entries of `directory`, except hidden ones and Python's cache.
-pub fn entries(directory: &Path) -> Vec<PathBuf> {
+fn entries(directory: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(directory).into_iter().flatten().flatten().take(MAX_ENTRIES);
     let is_shown = |it: &fs::DirEntry| {
         !it.file_name().to_string_lossy().starts_with('.') && it.file_name() != "__pycache__"
@@ -254,25 +333,10 @@ pub fn is_installed(path: &Path) -> bool {
     SYSTEM_DIRECTORIES.iter().any(|directory| path.starts_with(directory))
 }
 
-/// Returns the contents of `path`, unless it is a binary, is too large to copy, or looks secret and
-/// is not one of the `listed` files. A file that is secret by its role is never read.
-pub fn read_copyable(path: &Path, project: &Path, listed: &[PathBuf]) -> Option<Vec<u8>> {
-    let is_listed = listed.iter().any(|it| it == path);
-    let bytes = read_small(path).filter(|_| !is_secret_file(path));
-    bytes.filter(|bytes| is_listed || !looks_secret(path, project, bytes))
-}
-
-fn read_small(path: &Path) -> Option<Vec<u8>> {
+/// Returns the contents of `path`, unless it is a binary or too large to copy.
+pub(super) fn read_small(path: &Path) -> Option<Vec<u8>> {
     fs::metadata(path).ok().filter(|it| it.is_file() && it.len() <= MAX_FILE_BYTES)?;
     fs::read(path).ok().filter(|bytes| !BINARY_MAGIC.iter().any(|magic| bytes.starts_with(magic)))
-}
-
-fn is_executable(path: &Path) -> bool {
-    #[cfg(unix)]
-    return fs::metadata(path)
-        .is_ok_and(|it| std::os::unix::fs::MetadataExt::mode(&it) & 0o111 != 0);
-    #[cfg(not(unix))]
-    path.extension().is_some_and(|it| it == "exe")
 }
 
 fn common_ancestor<'a>(directories: impl Iterator<Item = &'a Path>) -> PathBuf {

@@ -1,7 +1,17 @@
-//! Guesses whether a file holds a secret, and so must stay out of a run's directory.
+//! Recognises the files that must stay out of a run's directory, and finds the secrets that the user's
+//! programs may print.
 
 use std::ffi::OsStr;
+use std::fs;
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
+
+use super::Inputs;
+use super::project::has_source_extension;
+use super::saving::{Selection, read_small, read_without_credentials};
+use crate::run_files::redaction::{
+    Secret, credentials_in, has_secret, is_secret, is_secret_file, register_unless_public,
+};
 
 /// Parts of a name that mark any file as secret.
 const SECRET_PARTS: [&str; 8] =
@@ -27,14 +37,99 @@ const HARMLESS_PARTS: [&str; 7] =
     ["key-value", "key_value", "keydb", "keyspace", "keyvalue", "tokenizer", "valkey"];
 /// Directories whose files are secret, even if the project is inside them.
 const SECRET_DIRECTORIES: [&str; 4] = [".aws", ".gnupg", ".kube", ".ssh"];
-const SCRIPT_EXTENSIONS: [&str; 10] =
-    ["bash", "go", "java", "js", "lua", "mjs", "pl", "py", "rb", "sh"];
+const PRIVATE_KEY_MARK: &str = "PRIVATE KEY-----";
+
+impl Inputs {
+    /// Hides the values of the inherited variables, and the secrets in the project's environment files
+    /// and in the files that are withheld. What the saved files spell out stays visible.
+    ///
+    /// # Errors
+    /// When the values are too long to search for.
+    pub(crate) fn hide_secrets(&self) -> Result<(), String> {
+        if *self == Inputs::default() {
+            return Ok(());
+        }
+        let in_variable = |(name, value): (std::ffi::OsString, std::ffi::OsString)| {
+            Secret::in_variable(&name.to_string_lossy(), &value.to_string_lossy())
+        };
+        let mut secrets: Vec<Secret> = std::env::vars_os().flat_map(in_variable).collect();
+        for file in self.project_files().environment_files {
+            secrets.extend(in_environment_file(&read_text(&file)));
+        }
+        let Selection { programs, mut contents, .. } = Selection::of(self);
+        for program in programs.iter().filter(|program| program.is_secret) {
+            secrets.extend(in_withheld_file(&program.path));
+        }
+        let is_store_file = self.project.is_some();
+        contents.extend(
+            self.files.iter().flat_map(|file| read_without_credentials(file, is_store_file)),
+        );
+        let mut public: Vec<String> =
+            contents.iter().map(|bytes| String::from_utf8_lossy(bytes).into_owned()).collect();
+        public.push(self.project_directory().display().to_string());
+        public.extend(self.commands.iter().cloned());
+        register_unless_public(&secrets, &public.join("\n"))
+    }
+}
+
+fn read_text(path: &Path) -> String {
+    String::from_utf8_lossy(&read_small(path).unwrap_or_default()).into_owned()
+}
+
+/// Returns the secrets in the variables that `text` sets, as a shell and as Docker would read them.
+fn in_environment_file(text: &str) -> Vec<Secret> {
+    let mut secrets = Vec::new();
+    for line in text.lines().map(str::trim).filter(|line| !line.starts_with('#')) {
+        // A line without a name continues a value.
+        let (name, value) = line.split_once('=').unwrap_or((".env", line));
+        let name = name.split_whitespace().last().unwrap_or_default();
+        let first_word = shlex::split(value).into_iter().flatten().take(1);
+        for value in first_word.chain([value.trim_matches([' ', '"', '\'']).to_owned()]) {
+            secrets.extend(Secret::in_variable(name, &value));
+        }
+    }
+    secrets
+}
+
+/// Returns the secrets in a file that is not saved because it may have some.
+fn in_withheld_file(path: &Path) -> Vec<Secret> {
+    let (text, name) = (read_text(path), path.file_name().unwrap_or_default().to_string_lossy());
+    let mut secrets: Vec<Secret> = credentials_in(&text).flat_map(Secret::password).collect();
+    if is_script(path, text.as_bytes()) {
+        return secrets;
+    }
+    if text.split_whitespace().count() == 1 || text.contains(PRIVATE_KEY_MARK) {
+        secrets.push(Secret::named(&name, &text));
+    }
+    for (key, value) in text.lines().filter_map(|line| line.trim().split_once(['=', ':', ' '])) {
+        let [key, value] =
+            [key, value].map(|word| word.trim_matches([' ', '=', '"', '\'', ',', '{', '}']));
+        secrets.extend(is_secret(key, value).then(|| Secret::named(&name, value)));
+    }
+    if is_secret_file(path) {
+        secrets.extend(in_environment_file(&text));
+    }
+    secrets
+}
+
+/// Returns whether other users cannot read the file at `path`. The modes of `project` and of the
+/// directories above it do not count, as a home directory is often closed.
+pub(super) fn is_private(path: &Path, project: &Path) -> bool {
+    let lacks = |path: &Path, bit| fs::metadata(path).is_ok_and(|found| found.mode() & bit == 0);
+    let is_below_project =
+        |directory: &&Path| directory.starts_with(project) && *directory != project;
+    let mut directories = path.ancestors().skip(1).take_while(is_below_project);
+    lacks(path, 0o004) || directories.any(|directory| lacks(directory, 0o001))
+}
+
+fn is_script(path: &Path, bytes: &[u8]) -> bool {
+    bytes.starts_with(b"#!") || has_source_extension(path)
+}
 
 /// Returns whether the file at `path`, which contains `bytes`, looks like a secret. The names of the
 /// directories that it shares with `project` are ignored.
 pub(crate) fn looks_secret(path: &Path, project: &Path, bytes: &[u8]) -> bool {
-    let extension = path.extension().unwrap_or_default();
-    let is_script = bytes.starts_with(b"#!") || SCRIPT_EXTENSIONS.iter().any(|it| extension == *it);
+    let (is_script, text) = (is_script(path, bytes), String::from_utf8_lossy(bytes));
     let shared = path.iter().zip(project).take_while(|(a, b)| a == b).count();
     let lower = |name: &OsStr| name.to_string_lossy().to_ascii_lowercase();
     let name = Path::new(path.file_name().unwrap_or_default());
@@ -47,8 +142,16 @@ pub(crate) fn looks_secret(path: &Path, project: &Path, bytes: &[u8]) -> bool {
             .any(|name| SECRET_PARTS.iter().any(|it| lower(name).contains(it)))
         || !is_script && own.iter().map(lower).any(names_secret_data)
         || path.iter().any(|part| SECRET_DIRECTORIES.iter().any(|it| part == *it))
-        || String::from_utf8_lossy(bytes).contains("PRIVATE KEY-----")
-        || crate::run_files::redaction::has_secret(bytes)
+        || text.contains(PRIVATE_KEY_MARK)
+        || spells_out_credential(&text)
+        || has_secret(bytes)
+}
+
+/// Returns whether a URL or a header in `text` has a credential. One that is also a name, as in
+/// `postgres://postgres:postgres@db`, is a well-known default.
+fn spells_out_credential(text: &str) -> bool {
+    let is_name = |word: &str| text.contains(&format!("{word}:{word}@"));
+    credentials_in(text).any(|credential| !is_name(credential))
 }
 
 fn names_secret_data(name: String) -> bool {

@@ -1,7 +1,8 @@
 //! Unpacks a run's saved files into a directory that stands in for their project.
 //!
 //! The run's own directory is left untouched, because commands write next to their scripts. The
-//! workspace has the project's layout, with links to the binaries. Absolute paths in its files are
+//! workspace has the project's layout, with links to the binaries, and to the project's other files
+//! if it exists. Absolute paths in its files are
 //! rewritten to lead into it.
 
 use std::cmp::Reverse;
@@ -12,6 +13,7 @@ use std::{fs, io};
 use super::manifest::{Program, SavedInputs};
 use super::saving::name_of_copy;
 use super::{FILES_DIR, is_installed, path_error};
+use crate::run_files::run_dir::is_output_directory;
 
 /// The subdirectory that holds the workspaces.
 pub(crate) const WORKSPACES_DIR: &str = ".unpacked";
@@ -33,14 +35,15 @@ impl Workspace {
         parent: &Path,
         locate: impl Fn(&Program) -> PathBuf,
     ) -> io::Result<Self> {
-        let SavedInputs { manifest, inputs_dir, .. } = saved;
+        let SavedInputs { manifest, inputs_dir, project } = saved;
         let (copied, others): (Vec<&Program>, Vec<&Program>) =
             manifest.programs.iter().partition(|it| it.is_copied);
         let binaries: Vec<(&Program, PathBuf)> =
             others.iter().map(|it| (*it, locate(it))).collect();
         // Concurrent runs share a workspace only if its contents are the same.
         let mut hasher = DefaultHasher::new();
-        (inputs_dir, binaries.iter().map(|it| &it.1).collect::<Vec<_>>()).hash(&mut hasher);
+        (inputs_dir, project, binaries.iter().map(|it| &it.1).collect::<Vec<_>>())
+            .hash(&mut hasher);
         let path = parent.join(WORKSPACES_DIR).join(format!("{:08x}", hasher.finish() as u32));
         let path = fs::create_dir_all(&path)
             .and_then(|()| fs::canonicalize(&path))
@@ -64,9 +67,14 @@ impl Workspace {
         }
         rashomon_checker::sort::by(&mut workspace.moves, |(old, _)| Reverse(old.len()));
         for file in &manifest.files {
-            workspace.write(&inputs_dir.join(&file.copy), &file.original(), false)?;
+            let original = manifest
+                .relocated_path(&file.original(), project.as_ref().unwrap_or(&manifest.project));
+            match &file.copy {
+                Some(copy) => workspace.write(&inputs_dir.join(copy), &file.original(), false)?,
+                None => workspace.link(&file.original(), &original)?,
+            }
         }
-        for Program { path, is_executable, .. } in copied {
+        for Program { path, is_executable, .. } in &copied {
             let inside = path.strip_prefix(&workspace.root).unwrap_or(path);
             // Earlier releases saved each file under its own name.
             let [copy, old] =
@@ -81,12 +89,38 @@ impl Workspace {
             it.path.starts_with(&manifest.project) || !it.is_in_path && !is_installed(&it.path)
         };
         for (program, target) in binaries.iter().filter(|it| is_linked(it.0) && it.1.is_file()) {
-            let Some(link) = workspace.location(&program.path) else { continue };
-            if fs::read_link(&link).ok().as_ref() != Some(target) {
-                replace_file(&link, |temporary| symlink(target, temporary))?;
-            }
+            workspace.link(&program.path, target)?;
+        }
+        if let Some(project) = project.as_ref().filter(|_| manifest.runs_in_project) {
+            workspace.link_other_entries(&manifest.project, project)?;
         }
         Ok(workspace)
+    }
+
+    /// Makes the place of `original`, if it has one, a link to `target`.
+    fn link(&self, original: &Path, target: &Path) -> io::Result<()> {
+        match self.location(original) {
+            Some(link) if fs::read_link(&link).ok().as_deref() != Some(target) => {
+                replace_file(&link, |temporary| symlink(target, temporary))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Links the entries of the directory `current` that the place of `original` lacks, such as the
+    /// modules that a script imports.
+    fn link_other_entries(&self, original: &Path, current: &Path) -> io::Result<()> {
+        for entry in fs::read_dir(current).into_iter().flatten().flatten() {
+            let (original, current) = (original.join(entry.file_name()), entry.path());
+            match self.required_location(&original)?.symlink_metadata() {
+                Ok(present) if present.is_dir() => self.link_other_entries(&original, &current)?,
+                Err(_) if !self.path.starts_with(&current) && !is_output_directory(&current) => {
+                    self.link(&original, &current)?;
+                }
+                _ => {}
+            }
+        }
+        Ok(())
     }
 
     pub(super) fn path(&self) -> &Path {

@@ -2,6 +2,8 @@
 
 /// The first bytes of the sequences that stand for something.
 pub(super) const FIRST_BYTES: [u8; 4] = *b"%+\\&";
+/// The sequences that stand for nothing.
+pub(super) const QUOTES: [u8; 2] = *b"'\"";
 /// Maximum length of a sequence, in bytes, as in `\u{10ffff}`.
 pub(super) const MAX_LENGTH: usize = 10;
 
@@ -50,6 +52,17 @@ pub(super) fn read(text: &[u8]) -> Option<Escape> {
             character(code, name.len() + 2)
         }
         _ => None,
+    }
+}
+
+/// Returns whether `text` has no character yet: it is empty or the beginning of a sequence, apart from
+/// quotes.
+pub(super) fn may_be_incomplete(text: &[u8]) -> bool {
+    let quotes = text.iter().take_while(|byte| QUOTES.contains(byte)).count();
+    match &text[quotes..] {
+        [] => true,
+        rest @ [b'%' | b'\\' | b'&', ..] => rest.len() <= MAX_LENGTH && read(rest).is_none(),
+        _ => false,
     }
 }
 

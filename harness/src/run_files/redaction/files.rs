@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::{PoisonError, RwLock};
 
-use super::MIN_BYTES;
+use super::secret::MIN_BYTES;
 
 /// Size in bytes up to which a copy of a secret file is recognised by its contents.
 const MAX_COMPARED_BYTES: u64 = 1 << 20;

@@ -1,39 +1,48 @@
 //! The filter that keeps secrets out of messages and run directories.
 //!
-//! Secrets are registered for the whole process, as the environment is. Results of operations are
-//! never changed, because the verdict depends on them.
+//! Secrets are registered for the whole process, as the environment is. They are hidden before a file
+//! is written, so that a killed run has none either. Results of operations are never changed, because
+//! the verdict depends on them.
 //!
 //! | module | purpose |
 //! |---|---|
+//! | `recognition` | the names and places that mark a secret |
 //! | `secret` | a secret value, its parts and the forms that are searched for |
 //! | `patterns`, `escapes` | finding values in text, however their characters are escaped |
+//! | `masked` | hiding them in logs and data while these are written |
+//! | `credentials` | replacing those that a store file or a setting spells out by variables |
 //! | `files` | the files that are secret by their role |
 
+pub mod credentials;
 mod escapes;
 mod files;
+mod masked;
 mod patterns;
+mod recognition;
 mod secret;
 
-use std::collections::BTreeSet;
-use std::fs::{self, File};
-use std::io::{self, Read, Seek, SeekFrom, Write};
-use std::path::Path;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, LazyLock, PoisonError, RwLock};
 
-use super::run_dir::{RunDir, unfinished_runs};
+use regex::bytes::{Captures, Regex};
+
 pub(crate) use files::is_secret_file;
 #[doc(hidden)]
 pub use files::register_file;
-use patterns::Patterns;
 #[doc(hidden)]
-pub use secret::{Secret, is_secret};
-
-/// Minimum length of a value that is hidden. A shorter one would match unrelated text.
-const MIN_BYTES: usize = 6;
-const BLOCK_BYTES: u64 = 1 << 20;
+pub use masked::Masked;
+use patterns::{Label, Patterns};
+pub(crate) use recognition::credentials_in;
+#[doc(hidden)]
+pub use recognition::is_secret;
+use secret::Reach;
+#[doc(hidden)]
+pub use secret::Secret;
 
 /// The forms of all secrets, each labelled with its placeholder.
 static SECRETS: RwLock<Option<Arc<Patterns>>> = RwLock::new(None);
+/// The secrets that are plain words, by their placeholders.
+static WORDS: RwLock<BTreeMap<Arc<str>, String>> = RwLock::new(BTreeMap::new());
 
 fn secrets() -> Option<Arc<Patterns>> {
     SECRETS.read().unwrap_or_else(PoisonError::into_inner).clone()
@@ -54,41 +63,58 @@ pub fn register(name: &str, value: &str) -> Result<(), String> {
 /// When the values are too long to search for.
 #[doc(hidden)]
 pub fn register_unless_public(secrets: &[Secret], public: &str) -> Result<(), String> {
-    let mut parts = Vec::from_iter(secrets.iter().flat_map(Secret::parts));
-    parts.retain(|part| part.value.len() >= MIN_BYTES);
+    let parts: Vec<Secret> = secrets.iter().flat_map(Secret::parts).collect();
     let too_long = |part: &Secret| {
         format!("with {}, the secrets are too long to hide; remove some", part.placeholder)
     };
     let mut values = Patterns::default();
     for part in &parts {
-        values.insert(&part.value, &part.value.as_str().into()).map_err(|_| too_long(part))?;
+        let label = Arc::new(Label { text: part.value.as_str().into(), reach: part.reach });
+        values.insert(&part.value, &label).map_err(|_| too_long(part))?;
     }
     let public_values: BTreeSet<&str> = values.labels_in(public.as_bytes());
     let mut registered = SECRETS.write().unwrap_or_else(PoisonError::into_inner);
+    let mut words = WORDS.write().unwrap_or_else(PoisonError::into_inner);
     for part in parts.iter().filter(|part| !public_values.contains(part.value.as_str())) {
         let patterns = Arc::make_mut(registered.get_or_insert_with(Arc::default));
+        let label = Arc::new(Label { text: part.placeholder.clone(), reach: part.reach });
         for form in part.forms() {
-            patterns.insert(&form, &part.placeholder).map_err(|_| too_long(part))?;
+            patterns.insert(&form, &label).map_err(|_| too_long(part))?;
+        }
+        if part.value.chars().all(char::is_alphabetic) {
+            words.insert(part.placeholder.clone(), part.value.clone());
         }
     }
     Ok(())
 }
 
-/// Returns `text` with a placeholder, such as `{env:NAME}`, in place of each registered value.
+/// Returns `text`, which comes from another program or quotes one, with a placeholder such as
+/// `{env:NAME}` in place of each registered value.
 pub fn redact(text: &str) -> String {
+    replace_secrets(text, Reach::WholeWords)
+}
+
+/// Like [`redact`], for all that Rashomon prints. It keeps the short values and those of ordinary
+/// variables, which may equal its own words and numbers.
+#[doc(hidden)]
+pub fn redact_output(text: &str) -> String {
+    replace_secrets(text, Reach::Everywhere)
+}
+
+fn replace_secrets(text: &str, reach: Reach) -> String {
     let Some(secrets) = secrets() else { return text.to_owned() };
     let (text, mut redacted, mut end) = (text.as_bytes(), Vec::new(), 0);
-    while let Some(found) = secrets.find(text, end) {
+    while let Some(found) = secrets.find(text, end, reach) {
         redacted.extend_from_slice(&text[end..found.start]);
-        redacted.extend_from_slice(found.label.as_bytes());
+        redacted.extend_from_slice(found.label.text.as_bytes());
         end = found.end;
     }
     redacted.extend_from_slice(&text[end..]);
     String::from_utf8_lossy(&redacted).into_owned()
 }
 
-/// Like [`redact`], for the string values of the compact JSON text `json`. Its syntax, field names
-/// and numbers stay as they are.
+/// Like [`redact_output`], for the string values of the compact JSON text `json`. Its syntax, field
+/// names and numbers stay as they are.
 #[doc(hidden)]
 pub fn redact_json(json: &str) -> String {
     if !has_secret(json.as_bytes()) {
@@ -103,75 +129,33 @@ pub fn redact_json(json: &str) -> String {
             redacted += through;
         } else {
             redacted += &rest[..start];
-            redacted += &serde_json::Value::from(redact(&text)).to_string();
+            redacted += &serde_json::Value::from(redact_output(&text)).to_string();
         }
         rest = after;
     }
-    redacted + &redact(rest)
+    redacted + &redact_output(rest)
 }
 
-/// Whether `bytes` contain a registered value.
-pub(crate) fn has_secret(bytes: &[u8]) -> bool {
-    secrets().is_some_and(|secrets| secrets.find(bytes, 0).is_some())
-}
-
-/// Overwrites the registered values with asterisks in the files that other programs wrote: logs and
-/// the nodes' data. Offsets stay valid. Returns the number of changed files.
-pub(crate) fn overwrite_in_run(run: &RunDir) -> io::Result<usize> {
-    let Some(secrets) = secrets() else { return Ok(0) };
-    let mut changed = 0;
-    for entry in fs::read_dir(run.path())? {
-        let path = entry?.path();
-        if path.ends_with("nodes") || path.extension().is_some_and(|extension| extension == "log") {
-            changed += overwrite_below(&secrets, &path)?;
-        }
-    }
-    Ok(changed)
-}
-
-/// Overwrites the registered values in the runs in `parent` that were killed before they could do
-/// so themselves. Returns a message for each run that may still hold a secret.
+/// Puts the values that are plain words back into a `log`, so that it can be judged. A variable whose
+/// value is `memory` must not conceal that a node ran out of memory. [`redact`] what is quoted from it.
 #[doc(hidden)]
-pub fn overwrite_in_killed_runs(parent: &Path) -> Vec<String> {
-    let failure = |run: &RunDir| {
-        // Another shard may remove its run at any time.
-        let error = overwrite_in_run(run).err().filter(|_| run.path().exists())?;
-        Some(format!("cannot hide the secrets in {}: {error}", run.path().display()))
+pub fn reveal_words(log: Vec<u8>) -> Vec<u8> {
+    static PLACEHOLDER: LazyLock<Regex> =
+        LazyLock::new(|| Regex::new(r"(?-u)\{env:\w+\}").expect("the pattern is valid"));
+    let words = WORDS.read().unwrap_or_else(PoisonError::into_inner);
+    if words.is_empty() {
+        return log;
+    }
+    let reveal = |found: &Captures<'_>| {
+        let word = words.get(&*String::from_utf8_lossy(&found[0]));
+        word.map_or(&found[0], String::as_bytes).to_vec()
     };
-    unfinished_runs(parent).iter().filter_map(failure).collect()
+    PLACEHOLDER.replace_all(&log, reveal).into_owned()
 }
 
-/// Follows no symbolic link, because it may lead out of the run directory.
-fn overwrite_below(secrets: &Patterns, path: &Path) -> io::Result<usize> {
-    let kind = fs::symlink_metadata(path)?.file_type();
-    if kind.is_dir() {
-        return fs::read_dir(path)?.map(|entry| overwrite_below(secrets, &entry?.path())).sum();
-    }
-    // The times of a log's lines are numbers, which a value may equal by chance.
-    let is_searched = kind.is_file() && !path.ends_with(super::logs::TIMES_FILE);
-    Ok(usize::from(is_searched && overwrite_file(secrets, path)?))
-}
-
-fn overwrite_file(secrets: &Patterns, path: &Path) -> io::Result<bool> {
-    let overlap = secrets.longest_match() as u64;
-    let (mut file, mut block, mut is_changed) = (File::open(path)?, Vec::new(), false);
-    for start in (0..file.metadata()?.len()).step_by(BLOCK_BYTES as usize) {
-        block.clear();
-        file.seek(SeekFrom::Start(start))?;
-        (&file).take(BLOCK_BYTES + overlap).read_to_end(&mut block)?;
-        let mut end = 0;
-        while let Some(found) = secrets.find(&block, end)
-            && (found.start as u64) < BLOCK_BYTES
-        {
-            if !std::mem::replace(&mut is_changed, true) {
-                file = File::options().read(true).write(true).open(path)?;
-            }
-            file.seek(SeekFrom::Start(start + found.start as u64))?;
-            file.write_all(&b"*".repeat(found.end - found.start))?;
-            end = found.end;
-        }
-    }
-    Ok(is_changed)
+/// Whether `bytes` contain a value that is known to be a secret.
+pub(crate) fn has_secret(bytes: &[u8]) -> bool {
+    secrets().is_some_and(|secrets| secrets.find(bytes, 0, Reach::Everywhere).is_some())
 }
 
 #[cfg(test)]
@@ -251,15 +235,20 @@ mod tests {
     }
 
     #[test]
-    fn a_value_is_overwritten_at_every_offset_around_the_end_of_a_block() {
-        let (value, directory) = ("zq-in-a-log", tempfile::tempdir().unwrap());
-        register("E", value).unwrap();
-        let (run, log) = (RunDir::open(directory.path()), directory.path().join("clients.log"));
-        for before in 0..=value.len() + 1 {
-            let padding = ".".repeat(BLOCK_BYTES as usize - before);
-            fs::write(&log, format!("{padding}{value}.")).unwrap();
-            assert_eq!(overwrite_in_run(&run).unwrap(), 1);
-            assert!(fs::read_to_string(&log).unwrap() == format!("{padding}***********."));
-        }
+    fn a_short_value_is_hidden_as_a_word_and_where_it_was_inserted() {
+        register_unless_public(&Secret::inserted("H", "zq7x", ("db -p", " up")), "").unwrap();
+        assert_eq!(
+            redact("zq7x -pzq7x a%20zq7x \x1b[1mzq7x\x1b[0m zq7xy azq7x"),
+            "{env:H} -p{env:H} a%20{env:H} \x1b[1m{env:H}\x1b[0m zq7xy azq7x"
+        );
+        assert_eq!(redact_output("zq7x"), "zq7x");
+    }
+
+    #[test]
+    fn an_ordinary_variable_is_hidden_only_in_the_text_of_other_programs() {
+        register_unless_public(&Secret::in_variable("ORDINARY", "zqmemory"), "").unwrap();
+        assert_eq!(redact("out of zqmemory"), "out of {env:ORDINARY}");
+        assert_eq!(redact_output("out of zqmemory"), "out of zqmemory");
+        assert_eq!(reveal_words(b"out of {env:ORDINARY}".to_vec()), b"out of zqmemory");
     }
 }

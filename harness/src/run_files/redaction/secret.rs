@@ -5,93 +5,110 @@ use std::sync::Arc;
 
 use percent_encoding::percent_decode_str;
 
-/// The endings of the last word of a secret variable's name.
-const SECRET_ENDINGS: [&str; 15] = [
-    "accesskey",
-    "apikey",
-    "authorization",
-    "credential",
-    "credentials",
-    "masterauth",
-    "passphrase",
-    "passwd",
-    "password",
-    "privatekey",
-    "pwd",
-    "requirepass",
-    "secret",
-    "secretkey",
-    "token",
-];
-/// Like [`SECRET_ENDINGS`], but too common at the end of other words.
-const SECRET_WORDS: [&str; 7] = ["auth", "cookie", "creds", "key", "pass", "pw", "salt"];
-/// Words that may follow the name of a secret, as in `SECRET_KEY_BASE`.
-const SECRET_QUALIFIERS: [&str; 6] = ["base", "dev", "prod", "production", "staging", "test"];
-/// The shell's variables for directories, whose names only look secret.
-const DIRECTORY_VARIABLES: [&str; 2] = ["PWD", "OLDPWD"];
-/// Values that switch a feature such as `AUTH` on or off. Hiding them would garble the logs.
-const SWITCH_VALUES: [&str; 4] = ["disabled", "enabled", "optional", "required"];
+use super::recognition::{is_harmless, is_secret, passwords_in};
+
+/// Minimum length of a value that is hidden inside a word. A shorter one would match unrelated text.
+pub(super) const MIN_BYTES: usize = 6;
+/// Minimum length of a value that is hidden at all. Every log has many shorter numbers.
+pub(super) const MIN_WORD_BYTES: usize = 3;
 
 const BASE64_DIGITS: &[u8; 64] =
     b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+
+/// Where a value is hidden, from the fewest places to the most.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Reach {
+    /// In the text of other programs, where it is a whole word.
+    WholeWords,
+    /// In the text and data of other programs. Our own words may equal the value by chance.
+    ForeignText,
+    /// Also in all that we print.
+    Everywhere,
+}
 
 /// A value to hide, and the text that replaces it.
 #[derive(Clone)]
 pub struct Secret {
     pub(super) placeholder: Arc<str>,
     pub(super) value: String,
+    pub(super) reach: Reach,
 }
 
 impl Secret {
-    /// Returns the value of the environment variable `name`.
+    /// Returns the value of the environment variable `name`, which is known to be a secret.
     pub fn variable(name: &str, value: &str) -> Self {
-        Secret { placeholder: format!("{{env:{name}}}").into(), value: value.to_owned() }
+        Self::new(&format!("{{env:{name}}}"), value)
     }
 
-    /// Returns `value` if the variable `name` sounds like a secret, and otherwise the passwords in it.
-    pub fn in_variable(name: &str, value: &str) -> Vec<Self> {
-        if is_secret(name, value) {
-            vec![Self::variable(name, value)]
-        } else {
-            Self::passwords_in(value)
-        }
-    }
-
-    /// Returns the contents of the Compose secret `name`.
+    /// Returns the contents of the secret file or Compose secret `name`.
     pub fn named(name: &str, value: &str) -> Self {
-        Secret { placeholder: format!("{{secret:{name}}}").into(), value: value.to_owned() }
+        Self::new(&format!("{{secret:{name}}}"), value)
+    }
+
+    fn new(placeholder: &str, value: &str) -> Self {
+        Secret { placeholder: placeholder.into(), value: value.into(), reach: Reach::Everywhere }
+    }
+
+    /// Returns the secrets that arise when the variable `name` is inserted between the texts `before`
+    /// and `after`. A short value is hidden as a word, and so is the word that it becomes part of.
+    pub fn inserted(name: &str, value: &str, (before, after): (&str, &str)) -> Vec<Self> {
+        let secret = Self::variable(name, value);
+        if value.len() >= MIN_BYTES || value.len() < MIN_WORD_BYTES {
+            return vec![secret];
+        }
+        let start = &before[before.trim_end_matches(char::is_alphanumeric).len()..];
+        let end = &after[..after.len() - after.trim_start_matches(char::is_alphanumeric).len()];
+        let word = Self::new(
+            &format!("{start}{}{end}", secret.placeholder),
+            &format!("{start}{value}{end}"),
+        );
+        // The word that another placeholder completes is not known yet.
+        let is_beside_placeholder = before[..before.len() - start.len()].ends_with('}')
+            || after[end.len()..].starts_with('{');
+        let reach = if is_beside_placeholder { Reach::ForeignText } else { Reach::WholeWords };
+        vec![Secret { reach: Reach::WholeWords, ..secret }, Secret { reach, ..word }]
+    }
+
+    /// Returns the secrets that the variable `name` may hold. Any value may be one, unless it is
+    /// short, a path or known to be harmless.
+    pub fn in_variable(name: &str, value: &str) -> Vec<Self> {
+        let secret = Self::variable(name, value);
+        if is_secret(name, value) {
+            return vec![secret];
+        }
+        let mut secrets = Self::passwords_in(value);
+        if value.len() >= MIN_BYTES && !is_harmless(name, value) {
+            secrets.push(Secret { reach: Reach::ForeignText, ..secret });
+        }
+        secrets
     }
 
     /// Returns the passwords of the URLs and connection strings in `text`.
     pub fn passwords_in(text: &str) -> Vec<Self> {
-        let in_logins = text.split("://").skip(1).filter_map(|rest| {
-            let authority = rest.split(['/', ' ', '\t', '\n']).next()?;
-            let (login, _host) = authority.rsplit_once('@')?;
-            login.split_once(':').map(|(_user, password)| password)
-        });
-        let in_parameters = text.split(['?', '&', ';', ' ', '\t', '\n']).filter_map(|parameter| {
-            let (name, value) = parameter.split_once('=')?;
-            (name != "key" && is_secret(name, value)).then(|| value.trim_matches(['"', '\'']))
-        });
-        let passwords = in_logins
-            .chain(text.split_whitespace().filter_map(password_in_address))
-            .chain(in_parameters);
-        let decoded = |password| percent_decode_str(password).decode_utf8_lossy().into_owned();
-        let values = passwords.flat_map(|password| [decoded(password), password.to_owned()]);
-        values.map(|value| Secret { placeholder: "{password}".into(), value }).collect()
+        passwords_in(text).flat_map(Self::password).collect()
     }
 
-    /// Returns the whole value, its lines and the passwords in it.
+    /// Returns `password` as a URL has it, and decoded.
+    pub(crate) fn password(password: &str) -> [Self; 2] {
+        let decoded = percent_decode_str(password).decode_utf8_lossy();
+        [Self::new("{password}", &decoded), Self::new("{password}", password)]
+    }
+
+    /// Returns the whole value, its lines and the passwords in it, if they are long enough.
     pub(super) fn parts(&self) -> Vec<Self> {
         // All keys and certificates in PEM format share their first and last lines.
         let is_boundary = |line: &str| line.starts_with("-----") && line.ends_with("-----");
-        let lines = self.value.lines().map(str::trim).filter(|line| !is_boundary(line));
         // A file's final line break is no part of the secret.
         let whole = self.value.trim_end_matches(['\r', '\n']);
-        let texts = [whole].into_iter().chain(lines.filter(|line| *line != whole));
-        let part =
-            |text: &str| Secret { placeholder: self.placeholder.clone(), value: text.into() };
-        texts.map(part).chain(Self::passwords_in(&self.value)).collect()
+        let lines = self.value.lines().map(str::trim).filter(|line| !is_boundary(line));
+        let lines = lines.filter(|line| *line != whole && line.len() >= MIN_BYTES);
+        let part = |text: &str| Secret { value: text.into(), ..self.clone() };
+        let parts = [whole].into_iter().chain(lines).map(part);
+        let is_long_enough = |part: &Secret| match part.reach {
+            Reach::Everywhere => part.value.len() >= MIN_BYTES,
+            Reach::WholeWords | Reach::ForeignText => part.value.len() >= MIN_WORD_BYTES,
+        };
+        parts.chain(Self::passwords_in(&self.value)).filter(is_long_enough).collect()
     }
 
     /// Returns the texts to search for. The search undoes one level of escaping, so these are the
@@ -103,7 +120,9 @@ impl Secret {
         let in_url_path = self.value.replace('\\', "/");
         let mut forms = vec![self.value.clone(), in_json, in_shell, in_url_path];
         forms.dedup();
-        forms.extend([0, 2, 4].map(|skipped| base64_digits(self.value.as_bytes(), skipped)));
+        if self.value.len() >= MIN_BYTES {
+            forms.extend([0, 2, 4].map(|skipped| base64_digits(self.value.as_bytes(), skipped)));
+        }
         forms
     }
 }
@@ -112,33 +131,6 @@ impl fmt::Debug for Secret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.placeholder)
     }
-}
-
-/// Returns whether the variable or parameter `name` sounds like a secret.
-pub fn is_secret(name: &str, value: &str) -> bool {
-    let is_switch = SWITCH_VALUES.iter().any(|switch| value.eq_ignore_ascii_case(switch));
-    if is_switch || DIRECTORY_VARIABLES.contains(&name) {
-        return false;
-    }
-    let unnumbered = name.trim_end_matches(|last: char| !last.is_alphabetic());
-    let word = unnumbered.rsplit(['_', '.', '-']).next().unwrap_or(name).to_ascii_lowercase();
-    SECRET_ENDINGS.iter().any(|ending| word.ends_with(ending))
-        || SECRET_WORDS.contains(&&*word)
-        || SECRET_QUALIFIERS.contains(&&*word)
-            && is_secret(&unnumbered[..unnumbered.len() - word.len()], value)
-}
-
-/// Returns the password in a `word` such as `app:password@tcp(db)/app`.
-fn password_in_address(word: &str) -> Option<&str> {
-    let (login, host) = word.rsplit_once('@').filter(|_| !word.contains("://"))?;
-    let (before, password) = login.split_once(':')?;
-    let user = before.rsplit(['=', '"', '\'']).next()?;
-    // Lists of paths or peers, and images with a digest, have the same punctuation.
-    (!user.contains(['/', '@'])
-        && user != "mailto"
-        && (!password.starts_with('/') || host.contains('('))
-        && !host.starts_with("sha256:"))
-    .then_some(password)
 }
 
 /// Returns the base64 digits that depend on `bytes` alone, if these are part of a longer text, and
@@ -150,41 +142,4 @@ fn base64_digits(bytes: &[u8], skipped: usize) -> String {
         char::from(BASE64_DIGITS[usize::from(bits % 64)])
     };
     (skipped..(8 * bytes.len()).saturating_sub(5)).step_by(6).map(digit).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_common_names_of_secrets_are_recognised() {
-        let secret = "SMTP_PWD DBPWD pwd DB_PW DB_PASS PASSWD KEY_PASSPHRASE AWS_CREDENTIALS \
-                      NEO4J_AUTH ERLANG_COOKIE SESSION_SALT SECRETKEY SECRET_KEY_BASE DB_PASSWORD_PROD PASSWORD_2 db.password1";
-        for name in secret.split(' ') {
-            assert!(is_secret(name, "made-up"), "{name}");
-        }
-        for name in "PWD OLDPWD BYPASS MONKEY AUTHOR AUTH_METHOD PASSWORD_FILE _1".split(' ') {
-            assert!(!is_secret(name, "made-up"), "{name}");
-        }
-        assert!(!is_secret("DB_AUTH", "Enabled"));
-    }
-
-    #[test]
-    fn passwords_are_found_in_addresses_and_not_in_similar_text() {
-        for text in [
-            "db://app:made-up@db/app",
-            "app:made-up@tcp(db:3306)/app",
-            "--dsn=app:made-up@db",
-            "Uid=app;Pwd=made-up;",
-            "db/?token=made-up",
-        ] {
-            let found = Secret::passwords_in(text);
-            assert!(!found.is_empty() && found.iter().all(|it| it.value == "made-up"), "{text}");
-        }
-        for text in
-            ["redis:7.2.41@sha256:00ff", "1@a:9093,2@b:9093", "bin:/opt/node@18", "git@host:a/b"]
-        {
-            assert!(Secret::passwords_in(text).is_empty(), "{text}");
-        }
-    }
 }

@@ -4,7 +4,7 @@
 //! has written or edited.
 
 use std::path::Path;
-use std::{fs, io, process};
+use std::{fs, io};
 
 use sha2::{Digest, Sha256};
 
@@ -42,7 +42,7 @@ pub fn update_entries_file(
         }
     }
     if !body.is_empty() {
-        text_file::replace(path, &process::id().to_string(), with_header(&body).as_bytes())?;
+        text_file::replace(path, with_header(&body))?;
     }
     Ok(!body.is_empty())
 }

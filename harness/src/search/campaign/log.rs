@@ -148,7 +148,7 @@ impl Log {
                 let _ = fs::remove_file(directory.join(name));
             }
         }
-        write_atomically(&directory.join(PLAN_FILE), shard, &plan_file)?;
+        write_atomically(&directory.join(PLAN_FILE), &plan_file)?;
         Ok(Log { file, path, plan_file })
     }
 
@@ -198,18 +198,19 @@ pub(super) fn write_shard_summary(
     shard: Shard,
     summary: &impl Serialize,
 ) -> Result<(), LogError> {
-    write_atomically(&summary_path(directory, shard), shard, summary)
+    // Later runs create a deleted directory again, but without the plan and the earlier results.
+    if !directory.join(PLAN_FILE).exists() {
+        let deleted =
+            io::Error::new(io::ErrorKind::NotFound, "it was deleted while runs were in progress");
+        return Err(LogError::File(directory.to_owned(), deleted));
+    }
+    write_atomically(&summary_path(directory, shard), summary)
 }
 
-/// Writes a file atomically, by renaming a temporary file. The temporary name includes the shard,
-/// because several shards may write the same file and in containers they all have the same process
-/// ID.
-fn write_atomically(path: &Path, shard: Shard, contents: &impl Serialize) -> Result<(), LogError> {
+fn write_atomically(path: &Path, contents: &impl Serialize) -> Result<(), LogError> {
     let text = serde_json::to_vec_pretty(&Versioned::new(contents));
     let text = text.expect("all map keys are strings");
-    let written =
-        text_file::replace(path, &format!("{}{}", std::process::id(), shard.suffix()), &text);
-    written.map_err(|error| LogError::File(path.to_owned(), error))
+    text_file::replace(path, &text).map_err(|error| LogError::File(path.to_owned(), error))
 }
 
 /// The contents of a campaign directory.

@@ -42,7 +42,7 @@ pub use template::{EntryKind, TemplateEntries};
 pub(crate) use template::{misspelt_checker, skipped_files_warning};
 pub use test_results::{FailedTest, TestResults};
 
-use crate::run::inputs::{Inputs, MAX_FILES, files_below};
+use crate::run::inputs::{Inputs, MAX_FILES, files_below, has_source_extension};
 use crate::subject::Subject;
 use crate::workload::{Custom, WorkloadName};
 
@@ -158,14 +158,20 @@ impl Commands {
 
     /// Adds what a repeated run needs of commands that the store does not define.
     pub(crate) fn add_inputs(&self, inputs: &mut Inputs) {
-        let paths = match self {
-            Commands::Repeated(_) => self.mentioned_paths(),
-            Commands::Directory(path) => BTreeSet::from([path.clone()]),
+        let (paths, files) = match self {
+            Commands::Repeated(_) => (self.mentioned_paths(), &mut inputs.programs),
+            Commands::Directory(path) => ([path.clone()].into(), &mut inputs.supporting_files),
             Commands::Listed(_) => return,
         };
-        let absolute = paths.iter().filter_map(|path| std::path::absolute(path).ok());
-        let files = absolute.flat_map(|path| files_below(&path));
-        inputs.supporting_files.extend(files.take(MAX_FILES + 1));
+        for path in paths.iter().flat_map(std::path::absolute) {
+            // A test runner is often given a directory, which may also hold data.
+            let is_wanted = |file: &PathBuf| {
+                *file == path
+                    || matches!(self, Commands::Directory(_))
+                    || has_source_extension(file)
+            };
+            files.extend(files_below(&path).into_iter().filter(is_wanted).take(MAX_FILES + 1));
+        }
         inputs.commands.push(self.to_string());
         inputs.needs_working_directory = true;
     }

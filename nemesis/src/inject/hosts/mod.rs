@@ -37,7 +37,7 @@ use crate::inject::supervisor::Supervisor;
 use crate::language::fault::link_fault::LinkFault;
 use crate::language::grudge::Grudge;
 use crate::language::nodes::Node;
-use crate::os::child::SpawnEnvironment;
+use crate::os::child::{LogFilter, SpawnEnvironment};
 use crate::os::exchange::Exchange;
 use crate::os::journal::{CleanupJournal, JournalError};
 use crate::os::open_sockets;
@@ -155,6 +155,7 @@ pub struct Hosts {
     disks: BTreeMap<Node, Disk>,
     supervisors: BTreeMap<Node, Supervisor>,
     exchanges: BTreeMap<Node, Exchange>,
+    log_filter: Option<LogFilter>,
 }
 
 /// What the hosts are, and what connects them.
@@ -249,7 +250,7 @@ impl Hosts {
             false => Wiring::Loopback(Loopback::open(&nodes)?),
         };
         let (disks, supervisors, exchanges) = Default::default();
-        Ok(Hosts { wiring, nodes, disks, supervisors, exchanges })
+        Ok(Hosts { wiring, nodes, disks, supervisors, exchanges, log_filter: None })
     }
 
     /// Creates a network namespace for an additional node, and connects it to the others.
@@ -522,6 +523,12 @@ impl Hosts {
         &self.exchanges
     }
 
+    /// Makes the output of the processes that [`Hosts::start`] starts pass through `filter`.
+    #[doc(hidden)]
+    pub fn filter_logs(&mut self, filter: LogFilter) {
+        self.log_filter = Some(filter);
+    }
+
     /// Starts a node in its network namespace. If `confinement` is given, it restricts where the
     /// node can write, also after restarts.
     ///
@@ -548,7 +555,8 @@ impl Hosts {
 
     /// Returns what puts the processes of `node` on its host, and confines them.
     fn environment(&self, node: Node, confinement: Option<Confinement>) -> SpawnEnvironment {
-        let mut environment = SpawnEnvironment::default();
+        let mut environment =
+            SpawnEnvironment { log_filter: self.log_filter, ..Default::default() };
         if let Wiring::Loopback(loopback) = &self.wiring {
             environment.loopback = Some(loopback.host(node, confinement));
         } else if let Some((network, confinement)) = self.namespace(node).zip(confinement) {

@@ -1,14 +1,18 @@
-//! Removes the processes, mounts and network namespaces that a killed test harness left behind, as
-//! listed in its clean-up journal.
+//! Removes the processes, mounts and network namespaces that a killed test harness left behind, and
+//! heals its faults, as listed in its clean-up journal.
 
 use std::collections::BTreeMap;
-use std::fs;
+use std::fs::{self, File, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::{Identity, JOURNAL_VERSION, JournalHeader, JournalLine, Resource, identity};
+use super::healing_command::FindVariable;
+use super::origin::{Origin, is_own};
+use super::{
+    Identity, JOURNAL_VERSION, JournalHeader, JournalLine, Resource, identity, write_line,
+};
 
 /// An error from cleaning up after a killed harness.
 #[derive(Debug, thiserror::Error)]
@@ -41,6 +45,12 @@ pub enum HealError {
         /// The process id of the harness.
         pid: u32,
     },
+    /// The journal was written on another machine or by another user, or it is a copy.
+    #[error("{} was not written here by you, so nothing was cleaned up: run `rashomon heal` where it was, or delete the file", path.display())]
+    Foreign {
+        /// The path of the journal, which is kept.
+        path: PathBuf,
+    },
     /// Some resources could not be cleaned up.
     #[error("cannot clean up everything listed in {}: {what}", path.display())]
     Left {
@@ -63,31 +73,62 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// line per action taken. Does nothing if the journal does not exist.
 ///
 /// # Errors
-/// Fails if the journal is unreadable or invalid, if the harness is still running, or if a resource
+/// Fails if the journal is unreadable or invalid, if it is not this user's, if the harness is still running, or if a resource
 /// cannot be cleaned up. In the last case the other resources are still cleaned up and the journal
 /// is kept.
 #[doc(hidden)]
 pub fn heal(path: &Path) -> Result<Vec<String>, HealError> {
+    heal_with(path, |_, name| std::env::var(name).ok())
+}
+
+/// Like [`heal`], with a function that finds the variables of the commands that heal faults.
+///
+/// # Errors
+/// See [`heal`].
+#[doc(hidden)]
+pub fn heal_with(path: &Path, find_variable: FindVariable) -> Result<Vec<String>, HealError> {
     let read = |source| HealError::Read { path: path.to_owned(), source };
-    let text = match fs::read_to_string(path) {
-        Ok(text) => text,
+    let file = match File::open(path) {
+        Ok(file) => file,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
         Err(error) => return Err(read(error)),
     };
+    // The lock also shows a harness in another PID namespace, and keeps two from healing at once.
+    let is_locked = matches!(file.try_lock(), Err(TryLockError::WouldBlock));
+    let text = io::read_to_string(&file).map_err(read)?;
     let Some((header, resources)) = parse_journal(path, &text)? else { return Ok(Vec::new()) };
+    let is_same_boot = header.boot == identity::boot_id();
+    if is_locked || is_same_boot && header.harness.is_running() {
+        return Err(HealError::Alive { path: path.to_owned(), pid: header.harness.pid });
+    }
+    let here = Origin::of(&file).map_err(read)?;
+    let has_faults = resources.values().any(|resource| matches!(resource, Resource::Fault(_)));
+    if header.origin.as_ref().is_some_and(|origin| origin.host != here.host)
+        || has_faults && !(is_own(&file) && header.origin == Some(here))
+    {
+        return Err(HealError::Foreign { path: path.to_owned() });
+    }
+    let (mut actions, mut failures) = (Vec::new(), Vec::new());
     // If the machine has rebooted since the journal was written, the processes, mounts and network
     // namespaces are already gone.
-    let mut actions = Vec::new();
-    if header.boot == identity::boot_id() {
-        if header.harness.is_running() {
-            return Err(HealError::Alive { path: path.to_owned(), pid: header.harness.pid });
-        }
-        let mut failures = Vec::new();
+    if is_same_boot {
+        let newest_first: Vec<Resource> = resources.values().rev().cloned().collect();
         let mark = std::path::absolute(path).map_err(read)?;
-        clean_up(&resources, &mark, &mut actions, &mut failures);
-        if !failures.is_empty() {
-            return Err(HealError::Left { path: path.to_owned(), what: failures.join("; ") });
+        clean_up(&newest_first, &mark, &mut actions, &mut failures);
+    }
+    for (number, resource) in resources {
+        let Resource::Fault(command) = resource else { continue };
+        let healed = command.run(find_variable);
+        if healed.is_ok() {
+            // If another command fails, this one must not start a node a second time.
+            let journal = File::options().append(true).open(path);
+            let line = JournalLine::GaveBack { gave_back: number };
+            journal.and_then(|journal| write_line(&journal, &line)).map_err(read)?;
         }
+        record_cleanup_result(healed, &mut actions, &mut failures);
+    }
+    if !failures.is_empty() {
+        return Err(HealError::Left { path: path.to_owned(), what: failures.join("; ") });
     }
     match fs::remove_file(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(read(error)),
@@ -95,12 +136,12 @@ pub fn heal(path: &Path) -> Result<Vec<String>, HealError> {
     }
 }
 
-/// Parses a journal, and returns its header and the resources that were never released, newest
-/// first. Returns `None` if the header is incomplete, in which case no resource was created.
+/// Parses a journal, and returns its header and the resources that were never released, by their
+/// numbers. Returns `None` if the header is incomplete, in which case no resource was created.
 fn parse_journal(
     path: &Path,
     text: &str,
-) -> Result<Option<(JournalHeader, Vec<Resource>)>, HealError> {
+) -> Result<Option<(JournalHeader, BTreeMap<u64, Resource>)>, HealError> {
     let malformed =
         |line: usize, why: String| HealError::Malformed { path: path.to_owned(), line, why };
     // Ignore an incomplete last line: the harness was killed while writing it, before creating the
@@ -138,7 +179,7 @@ fn parse_journal(
             }
         }
     }
-    Ok(Some((header, open.into_values().rev().collect())))
+    Ok(Some((header, open)))
 }
 
 fn describe_json_error(error: &serde_json::Error, what: &str) -> String {
@@ -198,7 +239,7 @@ fn clean_up(
             Resource::Hosts { name, switch } => {
                 record_cleanup_result(remove_virtual_network(name, *switch), actions, failures);
             }
-            Resource::Process { .. } => {}
+            Resource::Process { .. } | Resource::Fault(_) => {}
         }
     }
 }

@@ -17,22 +17,28 @@
 //! `began` is the start time of a process in clock ticks since boot (proc_pid_stat(5)). Together
 //! with `boot`, it identifies a process even though ids are reused. Each process also has the
 //! journal's path in its environment as `RASHOMON_LEASES`, which its children inherit. This lets
-//! `heal` find a server's children, and processes spawned just as the harness was killed. The file
-//! is not synced, because processes, mounts and hosts do not survive a machine crash anyway.
+//! `heal` find a server's children, and processes spawned just as the harness was killed. The harness
+//! holds a lock on the file while it runs. Only the entry of a fault is synced, because processes,
+//! mounts and hosts do not survive a machine crash anyway.
 
 mod heal;
+mod healing_command;
 mod identity;
+mod origin;
 
 use std::collections::BTreeSet;
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use serde::{Deserialize, Serialize};
 
-pub use heal::{HealError, heal};
+pub use heal::{HealError, heal, heal_with};
+pub use healing_command::HealingCommand;
 pub use identity::Identity;
+use origin::Origin;
 
 /// The environment variable that marks every process started by a harness. Its value is the path of
 /// the journal.
@@ -68,6 +74,8 @@ pub enum Resource {
         /// from a later one with the same name.
         switch: u64,
     },
+    /// A fault in a cluster that was already running.
+    Fault(HealingCommand),
 }
 
 /// A journal line after the header. It records that a resource is being created, or has been
@@ -94,6 +102,8 @@ struct JournalHeader {
     /// The kernel's boot id, which changes at every reboot.
     boot: Option<String>,
     harness: Identity,
+    /// Journals of earlier releases have none, and no faults.
+    origin: Option<Origin>,
 }
 
 const JOURNAL_VERSION: u32 = 1;
@@ -135,11 +145,15 @@ impl CleanupJournal {
         let failed = |source| JournalError { path: path.to_owned(), source };
         // Make the path absolute, because `rashomon heal` may run in another directory.
         let path = &std::path::absolute(path).map_err(failed)?;
-        let file = OpenOptions::new().create_new(true).append(true).open(path).map_err(failed)?;
-        let mut file_state = JournalFile { file, last_number: 0, open: BTreeSet::new() };
-        let harness = Identity::own();
-        let header = JournalHeader { version: JOURNAL_VERSION, boot: identity::boot_id(), harness };
-        file_state.write(&header).map_err(failed)?;
+        let mut options = OpenOptions::new();
+        let file = options.create_new(true).append(true).mode(0o644).open(path).map_err(failed)?;
+        // On a file system without locks, the harness's identity must do.
+        let _ = file.lock();
+        let (boot, origin) = (identity::boot_id(), Some(Origin::of(&file).map_err(failed)?));
+        let file_state = JournalFile { file, last_number: 0, open: BTreeSet::new() };
+        let header =
+            JournalHeader { version: JOURNAL_VERSION, boot, harness: Identity::own(), origin };
+        write_line(&file_state.file, &header).map_err(failed)?;
         Ok(CleanupJournal(Some(Arc::new(SharedJournal {
             path: path.clone(),
             file_state: Mutex::new(file_state),
@@ -162,7 +176,10 @@ impl CleanupJournal {
         };
         let mut file_state = shared.lock();
         let number = file_state.last_number + 1;
-        let written = file_state.write(&JournalLine::Took { took: number, holding });
+        let is_lasting = matches!(holding, Resource::Fault(_));
+        let written = write_line(&file_state.file, &JournalLine::Took { took: number, holding });
+        let written =
+            written.and_then(|()| if is_lasting { file_state.file.sync_data() } else { Ok(()) });
         written.map_err(|source| JournalError { path: shared.path.clone(), source })?;
         file_state.last_number = number;
         file_state.open.insert(number);
@@ -191,13 +208,9 @@ impl Drop for SharedJournal {
     }
 }
 
-impl JournalFile {
-    /// Appends a line in a single write, so that it is either complete or absent if the harness is
-    /// killed.
-    fn write(&mut self, line: &impl Serialize) -> io::Result<()> {
-        let line = serde_json::to_string(line)? + "\n";
-        self.file.write_all(line.as_bytes())
-    }
+/// Appends a line in a single write, so that it is either complete or absent if the harness is killed.
+fn write_line(mut file: &File, line: &impl Serialize) -> io::Result<()> {
+    file.write_all((serde_json::to_string(line)? + "\n").as_bytes())
 }
 
 /// An entry in the clean-up journal. Dropping it records that the resource is gone.
@@ -222,7 +235,7 @@ impl Drop for JournalEntry {
         let Some(shared) = &self.journal.0 else { return };
         let mut file_state = shared.lock();
         // If this write fails, `heal` will simply find that the resource is gone.
-        let _ = file_state.write(&JournalLine::GaveBack { gave_back: self.number });
+        let _ = write_line(&file_state.file, &JournalLine::GaveBack { gave_back: self.number });
         file_state.open.remove(&self.number);
     }
 }

@@ -3,7 +3,7 @@
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 use std::time::Duration;
 
@@ -147,10 +147,17 @@ pub(crate) trait Database: DatabaseApi {
     /// node may write. Returns `None` if the node has no sandbox.
     fn confinement(&self, _endpoint: Endpoint, launch: &Launch) -> Option<Confinement> {
         let mut confinement = confinement(launch, Path::new("."));
+        launch.log.parent().into_iter().for_each(|node_dir| confinement.allow_writes(node_dir));
         if let Some(configuration) = self.configuration() {
             configuration.add_paths_to_sandbox(&mut confinement);
         }
         Some(confinement)
+    }
+
+    /// Returns the working directory of `node`, if it is confined and the user has chosen its paths. A
+    /// write that it is denied is then an error of the setup.
+    fn directory_of_confined(&self, _node: Node) -> Option<PathBuf> {
+        None
     }
 
     /// Sends a node a request to change the membership or to transfer leadership.

@@ -1,31 +1,45 @@
-//! Keeps a write that the confinement of a node has denied from counting against the store.
+//! Makes a write that the confinement of a node has denied an error of the setup, not of the store.
+
+use std::path::{Path, PathBuf};
+use std::sync::{LazyLock, Mutex, PoisonError};
 
 use rashomon_checker::verdict::{Finding, FindingKind};
-use rashomon_nemesis::hosts;
+use rashomon_harness::system::redaction::reveal_words;
+use rashomon_nemesis::{Node, hosts};
+use regex::{Regex, RegexBuilder};
+use rustix::fs::Access;
+
+use crate::cluster::monitor::log::LogCursor;
 
 /// The number of lines at the end of a crash's details that may state its cause.
 const LAST_LINES: usize = 3;
-/// The words with which C, Java and SQLite report a write that Landlock has denied, in lower case.
-const DENIALS: [&str; 4] = [
-    "permission denied",
-    "accessdeniedexception",
-    "unable to open database file",
-    "readonly database",
-];
+/// The words with which C, Java and SQLite report a write that Landlock has denied.
+const LANDLOCK_DENIALS: &str =
+    "permission denied|accessdeniedexception|unable to open database file|readonly database";
+/// The directories of the kernel's settings, which servers try to tune, and can do without.
+const KERNEL_DIRECTORIES: [&str; 2] = ["/proc", "/sys"];
+
+/// Matches the report of a denied write.
+static DENIAL: LazyLock<Regex> = LazyLock::new(|| {
+    let words = if hosts::has_namespaces() { "read-only file system" } else { LANDLOCK_DENIALS };
+    let pattern = RegexBuilder::new(words).unicode(false).case_insensitive(true).build();
+    pattern.expect("the pattern is valid")
+});
 
 /// Returns the rule that a confined node has broken, if `text` reports a denied write.
 pub(super) fn broken_rule(text: &str) -> Option<&'static str> {
-    let text = text.to_lowercase();
+    DENIAL.is_match(text).then(rule)
+}
+
+fn rule() -> &'static str {
     if hosts::has_namespaces() {
-        text.contains("read-only file system").then_some(
-            "confined nodes can write only to their own directories; a store file can add directories \
-             with `private_directories` (docs/your-store.md#confinement)",
-        )
+        "a confined node cannot write there. Keep the file in `{data}` or `$TMPDIR`, list its directory \
+         in the store file's `private_directories`, or let nodes change your files with \
+         `confine = false` or --no-confine (docs/your-store.md#confinement)"
     } else {
-        DENIALS.iter().any(|words| text.contains(words)).then_some(
-            "without namespaces, a confined node can write only to its data directory, $TMPDIR and its \
-             view of the working directory (docs/without-namespaces.md#what-protects-the-machine)",
-        )
+        "without namespaces, a confined node cannot write there. Keep the file in `{data}` or \
+         `$TMPDIR`, or let nodes change your files with `confine = false` or --no-confine \
+         (docs/without-namespaces.md#what-protects-the-machine)"
     }
 }
 
@@ -34,9 +48,76 @@ pub(super) fn attribute_to_confinement(finding: &mut Finding) {
     if finding.waived || !matches!(finding.kind, FindingKind::Crash | FindingKind::LogPattern) {
         return;
     }
-    let in_log = finding.details.iter().rev().take(LAST_LINES).find_map(|line| broken_rule(line));
-    if let Some(rule) = in_log.or_else(|| broken_rule(&finding.message)) {
+    let in_log = finding.details.iter().rev().take(LAST_LINES).find(|line| DENIAL.is_match(line));
+    if let Some(line) = in_log.filter(|line| !finding.message.contains(line.trim())) {
+        finding.message += &format!(": {}", line.trim());
+    }
+    if let Some(rule) = broken_rule(&finding.message) {
         finding.kind = FindingKind::RunFailed;
         finding.message += &format!("; {rule}");
+    }
+}
+
+/// Describes the first write that `output` reports as denied, and that would have succeeded without
+/// confinement. Relative paths start at `directory`.
+pub(super) fn describe_denied_write(output: &str, directory: &Path) -> Option<String> {
+    if !DENIAL.is_match(output) {
+        return None;
+    }
+    let line = output.lines().find(|line| {
+        let words = line.split(|c: char| c.is_whitespace() || "'\"`‘’:,;=()[]{}".contains(c));
+        DENIAL.is_match(line) && words.into_iter().any(|word| is_protected(word, directory))
+    })?;
+    Some(format!("{}; {}", line.trim(), rule()))
+}
+
+/// Returns whether `word` is a path that only confinement keeps a node from writing.
+fn is_protected(word: &str, directory: &Path) -> bool {
+    let path = directory.join(word);
+    let Some(existing) = path.ancestors().find(|ancestor| ancestor.exists()) else { return false };
+    // Any word could be a new file in the working directory, and the target of a request one in `/`.
+    let is_path = match word.starts_with('/') {
+        true => hosts::has_namespaces() || existing.parent().is_some(),
+        false => word.contains(['.', '/']) && existing != directory,
+    };
+    // A fault may make a node's own disk read-only.
+    let mut others =
+        KERNEL_DIRECTORIES.into_iter().map(PathBuf::from).chain([hosts::files_directory()]);
+    is_path
+        && !others.any(|other| path.starts_with(other))
+        && rustix::fs::access(existing, Access::WRITE_OK).is_ok()
+}
+
+/// Searches the logs of confined nodes for denied writes. A node that carries on after one may lose
+/// data or fail requests, which would look like its bug.
+#[derive(Debug, Default)]
+pub(super) struct DeniedWrites(Mutex<Vec<WatchedLog>>);
+
+#[derive(Debug)]
+struct WatchedLog {
+    node: Node,
+    path: PathBuf,
+    working_directory: PathBuf,
+    cursor: LogCursor,
+}
+
+impl DeniedWrites {
+    pub(super) fn watch(&mut self, node: Node, log: &Path, working_directory: &Path) {
+        let (path, working_directory) = (log.to_owned(), working_directory.to_owned());
+        let watched = WatchedLog { node, path, working_directory, cursor: LogCursor::default() };
+        self.0.get_mut().unwrap_or_else(PoisonError::into_inner).push(watched);
+    }
+
+    /// Returns a finding that fails the run, if a node has logged a denied write since the last call.
+    pub(super) fn check(&self) -> Option<Finding> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).iter_mut().find_map(|log| {
+            let text = reveal_words(log.cursor.read_new(&log.path).0);
+            let denial =
+                describe_denied_write(&String::from_utf8_lossy(&text), &log.working_directory)?;
+            Some(Finding::new(
+                FindingKind::RunFailed,
+                format!("{} was denied a write: {denial}", log.node),
+            ))
+        })
     }
 }

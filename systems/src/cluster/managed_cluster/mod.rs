@@ -32,6 +32,7 @@ use rashomon_harness::results::Remarks;
 use rashomon_harness::run::node_data;
 use rashomon_harness::run::orders::{Member, Reply, Task};
 use rashomon_harness::run::run_dir::RunDir;
+use rashomon_harness::system::redaction::Masked;
 use rashomon_harness::system::{
     Applied, BoxFuture, Client, Cluster, CommandEnvironment, Leader, Membership, Profile,
     Survivors, SystemError, Unsettled, Unsuitable,
@@ -128,12 +129,10 @@ fn preserved_data_path(data: &Path) -> PathBuf {
     data.with_extension("left")
 }
 
-/// Returns a file system sandbox in which a node can write only to its data directory and to the
-/// directory of its log.
+/// Returns a file system sandbox in which a node can write only to its own directories.
 pub(crate) fn confinement(launch: &Launch, working_directory: &Path) -> Confinement {
     let mut confinement =
         Confinement::new(&launch.data, &scratch_directory(&launch.data), working_directory);
-    launch.log.parent().into_iter().for_each(|node_dir| confinement.allow_writes(node_dir));
     let words = launch.args.iter().map(Path::new).chain([&*launch.program]);
     words.filter(|word| word.is_absolute()).for_each(|path| confinement.keep_visible(path));
     confinement
@@ -247,6 +246,7 @@ pub(crate) struct ManagedCluster {
     has_disks: bool,
     /// Whether some node may write only to its own directories.
     is_confined: bool,
+    denied_writes: denials::DeniedWrites,
     supervision: NodeSupervisors,
     /// The data directories of the nodes.
     data: Vec<(Node, PathBuf)>,
@@ -274,6 +274,7 @@ impl ManagedCluster {
         let files = NodeFiles::of(directory);
         let stages = database.start_groups(plan.nodes);
         let mut hosts = Hosts::open(stages.concat()).await.map_err(InjectError::from)?;
+        hosts.filter_logs(|log| Box::new(Masked::log(log)));
         hosts.add_fixed_addresses(&database.fixed_addresses()).await.map_err(InjectError::from)?;
         if database.shares_localhost() {
             hosts.share_localhost().map_err(InjectError::from)?;
@@ -302,6 +303,7 @@ impl ManagedCluster {
             directory: directory.clone(),
             has_disks,
             is_confined: false,
+            denied_writes: denials::DeniedWrites::default(),
             supervision,
             data: Vec::new(),
             preserves_data: false,
@@ -321,7 +323,9 @@ impl ManagedCluster {
         if let Err(error) = cluster.supervision.on_first_start_finished(hosts, served) {
             let nodes = cluster.faults.injector.nodes();
             let mut causes = hosts.warnings();
-            causes.extend(denials::broken_rule(&error.to_string()).map(str::to_owned));
+            let rule = denials::broken_rule(&error.to_string()).filter(|_| cluster.is_confined);
+            let in_log = || cluster.denied_writes.check().map(|denial| denial.message);
+            causes.extend(rule.map(str::to_owned).or_else(in_log));
             // While one node has exited, the others may not have opened all their ports.
             if !matches!(error, SystemError::NotUp { .. }) {
                 let endpoints = cluster.handle.members.current();
@@ -355,6 +359,9 @@ impl ManagedCluster {
         launch: Launch,
     ) -> Result<(), SystemError> {
         self.is_confined |= self.database.confinement(endpoint, &launch).is_some();
+        if let Some(directory) = self.database.directory_of_confined(node) {
+            self.denied_writes.watch(node, &launch.log, &directory);
+        }
         server_version::note_launch(&launch);
         self.data.push((node, launch.data.clone()));
         self.faults.monitor.watch(node, launch.log.clone(), Some(address));
@@ -585,7 +592,15 @@ impl Cluster for ManagedCluster {
         if let Some(host) = &self.command_host {
             command_network::apply(host, &mut environment);
         }
+        let embedded = environment.embedded.as_ref();
+        if let Some(directory) =
+            embedded.and_then(|(node, _)| self.database.directory_of_confined(*node))
+        {
+            let describe = move |output: &str| denials::describe_denied_write(output, &directory);
+            environment.denials = Some(Arc::new(describe));
+        }
         CommandEnvironment {
+            temporary_directory: Some(shared_directory(&self.directory)),
             exchanges: self.faults.injector.hosts().exchanges().clone(),
             excuses: Some(Arc::new(move |node, started| monitor.excuse_command(node, started))),
             ..environment
@@ -630,6 +645,9 @@ impl Cluster for ManagedCluster {
                 .report_replica_finding(finding, database.faults_that_may_lose_data());
         }
         let mut findings = self.faults.take_findings();
+        if let Some(denial) = self.denied_writes.check() {
+            findings = vec![denial];
+        }
         // A faulty disk can become read-only too.
         if self.is_confined && !self.has_disks {
             findings.iter_mut().for_each(denials::attribute_to_confinement);

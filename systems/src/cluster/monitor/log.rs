@@ -6,6 +6,7 @@ use std::path::Path;
 use std::time::Instant;
 
 use rashomon_checker::verdict::{Finding, FindingKind};
+use rashomon_harness::system::redaction::reveal_words;
 
 /// Maximum number of bytes that are read from a log at once. Older output is skipped.
 const READ_LIMIT: u64 = 4 << 20;
@@ -52,7 +53,7 @@ impl LogSizeLimit {
 
 /// A read position in a node's log file.
 #[derive(Debug, Default)]
-pub(super) struct LogCursor {
+pub(crate) struct LogCursor {
     /// The offset of the first byte that was not returned yet.
     offset: u64,
     /// The length of the log file at the previous read.
@@ -62,7 +63,7 @@ pub(super) struct LogCursor {
 impl LogCursor {
     /// Returns the lines written since the last call, and the number of bytes skipped before them.
     /// An unterminated line is returned once the log has stopped growing.
-    pub(super) fn read_new(&mut self, log: &Path) -> (Vec<u8>, u64) {
+    pub(crate) fn read_new(&mut self, log: &Path) -> (Vec<u8>, u64) {
         let length = file_length(log);
         if length < self.length {
             // The node has truncated its log.
@@ -96,7 +97,7 @@ pub(super) fn file_length(log: &Path) -> u64 {
 /// Returns the last [`TAIL_BYTES`] of a log.
 pub(crate) fn tail(log: &Path) -> Vec<u8> {
     let length = file_length(log);
-    read(log, length.saturating_sub(TAIL_BYTES), length)
+    reveal_words(read(log, length.saturating_sub(TAIL_BYTES), length))
 }
 
 /// Returns the last [`TAIL_BYTES`] of `text`.
@@ -109,7 +110,7 @@ pub(super) fn tail_of(text: &[u8]) -> &[u8] {
 pub(crate) fn read_end(log: &Path, since: u64) -> Vec<u8> {
     let length = file_length(log);
     let since = if since > length { 0 } else { since };
-    read(log, since.max(length.saturating_sub(READ_LIMIT)), length)
+    reveal_words(read(log, since.max(length.saturating_sub(READ_LIMIT)), length))
 }
 
 /// Returns the text around `offset` in a log, and the position of `offset` in that text. The text

@@ -144,7 +144,7 @@ impl PowerLossEvidence {
         let files = list(describe_by_directory(uncovered), MAX_DIRECTORIES_LISTED, ", ");
         let nodes = nodes.iter().map(Node::to_string).collect::<Vec<_>>().join(", ");
         let remedy = "keep the store's data in `{data}` or a volume, or list its directory in \
-                      `private_directories` with `confine = true`";
+                      `private_directories`";
         if !is_any_covered && !is_all_covered {
             let message = format!(
                 "the power loss of {nodes} could discard nothing, because all data was written \

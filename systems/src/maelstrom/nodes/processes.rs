@@ -9,9 +9,11 @@ use std::process::{ExitStatus, Stdio};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use rashomon_checker::program::StandardError;
 use rashomon_checker::verdict::{Finding, FindingKind};
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::SystemError;
+use rashomon_harness::system::redaction::Masked;
 use rashomon_nemesis::{CleanupJournal, Identity, Node, ProcessGroup, Resource};
 use rustix::process::Signal;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt};
@@ -250,7 +252,7 @@ impl NodeProcesses {
     ) -> Result<(), SystemError> {
         let index = usize::from(node.0 - 1);
         let (name, log) = (self.names[index].clone(), self.logs[index].clone());
-        let (child, group) = spawn_node(&self.setup, &name, &log, &self.journal)?;
+        let (child, group, errors) = spawn_node(&self.setup, &name, &log, &self.journal)?;
         let identity = Identity::of(child.id().unwrap_or_default());
         let entry = self.journal.record(Resource::Process { of: name.clone(), identity })?;
         let ((signals, requests), initialized) = (mpsc::channel(1), Arc::new(Notify::new()));
@@ -258,6 +260,7 @@ impl NodeProcesses {
         let relay = NodeRelay {
             name,
             log,
+            errors,
             router: self.router.clone(),
             incidents: self.incidents.clone(),
             backlog: self.backlog.clone(),
@@ -304,28 +307,31 @@ fn spawn_node(
     name: &str,
     log: &PathBuf,
     journal: &CleanupJournal,
-) -> Result<(Child, ProcessGroup), SystemError> {
+) -> Result<(Child, ProcessGroup, StandardError), SystemError> {
     let failed = |what: String| move |source| SystemError::Io { what, source };
     let log_dir = log.parent().unwrap_or(log);
     create_dir_all(log_dir).map_err(failed(format!("cannot create {}", log_dir.display())))?;
-    let errors = File::options()
+    let (errors, error_pipe) = File::options()
         .create(true)
         .append(true)
         .open(log)
+        .and_then(|file| StandardError::capture(Some(Box::new(Masked::log(file)))))
         .map_err(failed(format!("cannot write {}", log.display())))?;
     let mut command = Command::new(&setup.bin);
     command.args(setup.arguments()).envs(journal.mark());
-    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(errors);
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(error_pipe);
     let what = format!("cannot start {name}: {} must be an executable", setup.bin);
     // A separate process group shields the node from Ctrl-C, because the node still has to serve
     // the final reads after an interrupt.
-    ProcessGroup::spawn(&mut command).map_err(failed(what))
+    let (child, group) = ProcessGroup::spawn(&mut command).map_err(failed(what))?;
+    Ok((child, group, errors))
 }
 
 /// The connection between one node's process and the network.
 struct NodeRelay {
     name: String,
     log: PathBuf,
+    errors: StandardError,
     router: Router,
     incidents: NodeIncidents,
     backlog: MessageBudget,
@@ -368,10 +374,15 @@ impl NodeRelay {
         self.incidents.lock().unfinished.remove(&self.name);
         match child.wait().await {
             Ok(status) if status.signal() != Some(Signal::KILL.as_raw()) => {
-                self.incidents.record_exit(&self.name, status, &self.log);
+                self.record_exit(status);
             }
             _ => _ = done.send(()),
         }
+    }
+
+    fn record_exit(&self, status: ExitStatus) {
+        self.errors.catch_up();
+        self.incidents.record_exit(&self.name, status, &self.log);
     }
 
     /// Relays messages to and from a node until it exits.
@@ -396,7 +407,7 @@ impl NodeRelay {
             return self.incidents.record_limit(&self.name, what);
         }
         if let (Ok(status), false) = (child.wait().await, is_stopping) {
-            self.incidents.record_exit(&self.name, status, &self.log);
+            self.record_exit(status);
         }
     }
 

@@ -142,6 +142,14 @@ fn default_weight() -> u16 {
 }
 
 impl Workload {
+    /// Returns the names of the operations that the file lists for this workload.
+    pub(crate) fn listed_functions(&self) -> impl Iterator<Item = &str> {
+        self.operations
+            .iter()
+            .map(|operation| operation.f.as_str())
+            .chain(self.final_read.as_deref())
+    }
+
     /// Returns the shell commands that start the workload's operation generator and its model, if
     /// these are external programs.
     pub(crate) fn commands(&self) -> impl Iterator<Item = &String> {

@@ -47,7 +47,9 @@ pub(crate) fn for_workload(
             unique: 0,
         });
     };
-    let mut program = Program::start("workload", command, directory, Some(log));
+    // Without its log, the program's errors are still quoted in messages.
+    let mut program =
+        Program::start("workload", command, directory, crate::programs::open_log(log).ok());
     if let Ok(program) = &mut program {
         let init = json!({ "type": "init", "seed": plan.seed, "clients": plan.concurrency });
         program.send(&init.to_string());

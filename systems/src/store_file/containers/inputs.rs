@@ -1,12 +1,11 @@
 //! Chooses the files of containers that a run saves, and registers the secrets that it must not.
 //!
 //! A mounted directory may be the user's whole project, so a file is never saved only because it is
-//! mounted. It is saved if a command, a variable or a saved script names it, or if it is a test command.
+//! mounted. It is saved if it is a test command, or a script that a command or a variable names.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use rashomon_harness::run::inputs::{MAX_FILES, read_copyable};
 use rashomon_harness::system::redaction;
 
 use super::compose::{Mount, MountSource, Project};
@@ -19,45 +18,35 @@ use crate::store_file::format::template::Template;
 /// The paths of this machine that containers use.
 #[derive(Debug, Default)]
 pub(crate) struct ContainerInputs {
-    /// The files that they are known to need, and the directories of test commands.
-    pub(crate) needed: BTreeSet<PathBuf>,
-    /// The Compose files and environment files. They name every mount, so they are not searched for
-    /// further files.
+    /// The mounted files that their commands and variables name.
+    pub(crate) named: BTreeSet<PathBuf>,
+    /// The directories and files of test commands.
+    pub(crate) templates: BTreeSet<PathBuf>,
+    /// The Compose files and environment files.
     pub(crate) definitions: Vec<PathBuf>,
-    /// The containers' command lines, which are.
-    pub(crate) commands: Vec<String>,
     pub(crate) mounted_directories: BTreeSet<PathBuf>,
     pub(crate) mounted_files: BTreeSet<PathBuf>,
 }
 
 impl ContainerInputs {
     /// Adds the inputs of a container with `mounts`, whose commands and variables are `texts`.
-    fn add(&mut self, mounts: &[Mount], texts: &[String], project: &Path) {
+    fn add(&mut self, mounts: &[Mount], texts: &[String]) {
         for mount in mounts {
             let MountSource::Bind(source) = &mount.source else { continue };
             if mount.target.starts_with(TEMPLATES_DIRECTORY) {
-                self.needed.insert(source.clone());
+                self.templates.insert(source.clone());
             } else if source.is_file() {
                 self.mounted_files.insert(source.clone());
             } else if source.is_dir() {
                 self.mounted_directories.insert(source.clone());
-                self.needed
+                self.templates
                     .extend(source_of(TEMPLATES_DIRECTORY, mount).filter(|path| path.is_dir()));
             }
         }
-        let mut pending = Vec::from_iter(texts.iter().flat_map(|text| words(text)));
-        let mut named = BTreeSet::new();
-        while let Some(word) = pending.pop().filter(|_| named.len() <= MAX_FILES) {
-            for file in mounts.iter().filter_map(|mount| source_of(&word, mount)) {
-                if file.is_file() && !is_output_file(&file) && named.insert(file.clone()) {
-                    // The search for supporting files follows a script's relative paths.
-                    let script = read_copyable(&file, project, &[]).unwrap_or_default();
-                    let script = String::from_utf8(script).unwrap_or_default();
-                    pending.extend(words(&script).filter(|word| word.starts_with('/')));
-                }
-            }
+        for word in texts.iter().flat_map(|text| words(text)) {
+            let sources = mounts.iter().filter_map(|mount| source_of(&word, mount));
+            self.named.extend(sources.filter(|file| file.is_file() && !is_output_file(file)));
         }
-        self.needed.extend(named);
     }
 }
 
@@ -92,12 +81,11 @@ impl File {
             let fixed = fixed.flat_map(|text| parse_mount(&text, directory));
             let mounts = Vec::from_iter(container.mounts.iter().cloned().chain(fixed));
             let commands = [&container.entrypoint, &container.command, &container.healthcheck];
-            inputs.commands.extend(commands.into_iter().flatten().map(|words| words.join(" ")));
             let values = container.environment.iter().map(|(_name, value)| value);
             let texts = commands.into_iter().flatten().flatten().chain(values).cloned();
             let templates = node.command.iter().flatten().chain(&node.start).chain(&node.init);
             let texts = Vec::from_iter(texts.chain(templates.map(Template::text)));
-            inputs.add(&mounts, &texts, directory);
+            inputs.add(&mounts, &texts);
         }
         inputs
     }

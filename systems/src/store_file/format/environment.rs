@@ -4,7 +4,7 @@
 
 use std::env::VarError;
 
-use rashomon_harness::system::redaction;
+use rashomon_harness::system::redaction::{self, Secret, credentials};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
@@ -60,8 +60,11 @@ pub(crate) fn visit_strings(
 
 /// Replaces the variables in `string`, which belongs to the store file `text`.
 pub(crate) fn expand(string: &str, text: &str) -> Result<String, String> {
-    expand_with(string, |name| {
-        let value = std::env::var(name).map_err(|error| match error {
+    expand_with(string, |name, neighbours| {
+        let value = credentials::variable(name).map_err(|error| match error {
+            VarError::NotPresent if credentials::is_withheld(name) => format!(
+                "runs do not save secrets, and {name} stands for one: run `export {name}=...` first"
+            ),
             VarError::NotPresent => {
                 format!("the environment variable {name} is not set: run `export {name}=...` first")
             }
@@ -74,14 +77,15 @@ pub(crate) fn expand(string: &str, text: &str) -> Result<String, String> {
             ));
         }
         // Every run saves the file, so text that the file spells out is no secret.
-        redaction::register_unless_public(&[redaction::Secret::variable(name, &value)], text)?;
+        redaction::register_unless_public(&Secret::inserted(name, &value, neighbours), text)?;
         Ok(value)
     })
 }
 
+/// Replaces each variable by the `value` for its name and the texts before and after it.
 fn expand_with(
     string: &str,
-    value: impl Fn(&str) -> Result<String, String>,
+    value: impl Fn(&str, (&str, &str)) -> Result<String, String>,
 ) -> Result<String, String> {
     let (mut expanded, mut rest) = (String::new(), string);
     while let Some((before, after)) = rest.split_once(PREFIX) {
@@ -96,7 +100,7 @@ fn expand_with(
             rest = after;
             continue;
         };
-        expanded += &value(name)?;
+        expanded += &value(name, (before, after))?;
         rest = after;
     }
     Ok(expanded + rest)
@@ -108,7 +112,7 @@ mod tests {
 
     #[test]
     fn variables_are_replaced_once_and_other_text_is_kept() {
-        let expand = |text| expand_with(text, |name| Ok(format!("<{name}{{env:B}}>")));
+        let expand = |text| expand_with(text, |name, _| Ok(format!("<{name}{{env:B}}>")));
         assert_eq!(expand("{env:A}{key}${env:C:-x}").unwrap(), "<A{env:B}>{key}${env:C:-x}");
         for text in ["{env:}", "{env:A", "{env:A B}", "{env:A|base64}"] {
             assert_eq!(expand(text).unwrap(), text);

@@ -15,11 +15,15 @@ const CLIENT_SETTING: &str = "client";
 /// setting of its own with it.
 pub(super) const CLOCKS_SETTING: &str = "clocks";
 
+/// The name of the `confine=` setting, for which the same holds.
+pub(crate) const CONFINE_SETTING: &str = "confine";
+
 /// The keys of a store file that the command line overrides.
 #[derive(Debug, Default)]
 pub(crate) struct Overrides<'a> {
     pub(crate) client: Option<&'a str>,
     pub(crate) clocks: Option<&'a str>,
+    pub(crate) confine: Option<bool>,
 }
 
 /// Parses settings such as `reads=local,client='./client.py {address}'`.
@@ -128,11 +132,15 @@ pub(crate) fn apply<'a>(
             _ if name == CLIENT_SETTING => overrides.client = Some(value),
             Some(known) => known.clone_from(value),
             None if name == CLOCKS_SETTING => overrides.clocks = Some(value),
+            None if name == CONFINE_SETTING => {
+                let invalid = |_| format!("{name}={value}: write `true` or `false`");
+                overrides.confine = Some(value.parse().map_err(invalid)?);
+            }
             None => {
                 let known: Vec<&str> = values
                     .keys()
                     .map(String::as_str)
-                    .chain([CLIENT_SETTING, CLOCKS_SETTING])
+                    .chain([CLIENT_SETTING, CLOCKS_SETTING, CONFINE_SETTING])
                     .collect();
                 let known = known.join(", ");
                 return Err(format!("unknown setting {name:?}; known: {known}").into());

@@ -171,8 +171,8 @@ impl File {
                 _ if node.container.user.is_some() && !node.run_as_root => {
                     "`user` and `run_as_root = false` are mutually exclusive: remove one"
                 }
-                (_, None) if !node.mounts.is_empty() && !self.confine => {
-                    "`mounts` needs `confine = true` or an `image`"
+                (_, None) if !node.mounts.is_empty() && !self.confines() => {
+                    "`mounts` needs confined nodes: remove `confine = false`"
                 }
                 _ => continue,
             };
@@ -197,14 +197,17 @@ impl File {
                 "`[faults]` is only for nodes that are already running: remove it when using `start`"
             }
             _ if !self.is_confined() && !self.private_directories.is_empty() => {
-                "`private_directories` needs `confine = true`"
+                "`private_directories` needs started nodes that are confined: remove it, or `confine = false`"
             }
             _ if self.private_directories.iter().any(|path| !is_valid_private_directory(path)) => {
                 "`private_directories` takes plain paths such as \"/var/lib/store\" or \"logs\", without `~` or \
                  placeholders. It cannot include `/` or the store file's directory, where nodes can \
                  already create files"
             }
-            (false, _) if self.confine => {
+            (true, _) if self.disposable => {
+                "`disposable` applies only to nodes that are already running: remove it"
+            }
+            (false, _) if self.confine == Some(true) => {
                 "`confine` applies only to nodes that are started by `start`: remove it when using `nodes`"
             }
             _ if missing_heal.is_some() => missing_heal.unwrap_or_default(),
@@ -270,12 +273,12 @@ impl File {
             && !self.write_requests().all(|request| request.uses_placeholder("id"))
     }
 
-    /// Whether all nodes run in a file system sandbox, as they do with `confine = true` or with a
+    /// Whether all nodes run in a file system sandbox, as they do by default, and always with a
     /// container image.
     fn is_confined(&self) -> bool {
         let has_images =
             !self.roles.is_empty() && self.written_roles().all(|role| role.image.is_some());
-        self.confine || self.image.is_some() || has_images || self.compose.is_some()
+        self.confines() || self.image.is_some() || has_images || self.compose.is_some()
     }
 
     fn check_node_settings(&self) -> Result<(), String> {
@@ -335,7 +338,7 @@ impl File {
             () if self.topology.running().count() > NODES_MAX => {
                 format!("the roles may have at most {NODES_MAX} nodes in total")
             }
-            () if self.host_names && !self.is_confined() => "`host_names` needs `confine = true`".into(),
+            () if self.host_names && !self.is_confined() => "`host_names` needs started nodes that are confined: remove it, or `confine = false`".into(),
             () if uses_hostname && !self.host_names && self.compose.is_none() => "`{hostname}` needs `host_names = true`".into(),
             () if self.members.steps().any(|step| step.nodes != NodeSelector::First) => {
                 "a step of `[members]` always runs for the node that joins, leaves or takes over: remove `for`".into()

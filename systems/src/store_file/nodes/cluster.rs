@@ -13,10 +13,11 @@ use rashomon_harness::workload::{Generator, WorkloadName};
 use rashomon_nemesis::Node;
 
 use super::command::{self, NodeCommandTemplate};
-use super::external::{self, KeyPrefixConnection};
+use super::healing_journal::HealingJournal;
 use super::leader::LeaderCache;
+use super::own_keys::{KeyPrefixConnection, OwnKeys};
 use super::request_stats::RequestStats;
-use super::{custom_faults, steps};
+use super::{custom_faults, external, steps};
 use crate::client::api::{
     Connection, DatabaseApi, Endpoint, Endpoints, NodeStatus, StatusResult, Target,
 };
@@ -48,9 +49,10 @@ pub(crate) struct StoreFileCluster {
     /// Client processes that were started before the workload.
     pool: WarmClientPool,
     start_time: StartTime,
-    /// A prefix for every key, unique to this test run. Used only with external nodes, which still
-    /// hold the keys of earlier runs.
-    prefix: Option<Arc<str>>,
+    /// The run's keys, if the nodes are external.
+    pub(crate) keys: Option<OwnKeys>,
+    /// The journal of the commands that heal the faults of external nodes.
+    pub(crate) journal: HealingJournal,
     /// Request statistics, collected only for external nodes.
     pub(crate) traffic: RequestStats,
     /// Whether the store's errors look like its answer for an absent key.
@@ -67,6 +69,7 @@ impl StoreFileCluster {
         directory: &Arc<Path>,
         plan: &Plan,
         run: &RunDir,
+        journal: HealingJournal,
     ) -> Result<Self, SystemError> {
         let certificates = file.tls.as_ref().map(|it| RunCertificates::new(it, directory));
         let certificates = certificates.transpose().map_err(SystemError::Missing)?;
@@ -88,7 +91,8 @@ impl StoreFileCluster {
             clients: plan.concurrency,
             pool: WarmClientPool::default(),
             start_time: StartTime::default(),
-            prefix: (!file.starts_nodes()).then(external::new_key_prefix),
+            keys: (!file.starts_nodes()).then(OwnKeys::new),
+            journal,
             traffic: RequestStats::default(),
             has_ambiguous_errors: Arc::default(),
             leader_cache: LeaderCache::default(),
@@ -230,7 +234,8 @@ impl StoreFileCluster {
             .collect();
         let connection =
             HttpConnection::new(self.http.clone(), serving, self.workload, self.next_id.clone());
-        Some((connection, format!("{}{key}", self.prefix.as_deref().unwrap_or_default())))
+        let prefix = self.keys.as_ref().map_or("", |keys| &keys.prefix);
+        Some((connection, format!("{prefix}{key}")))
     }
 
     /// Starts the client program once more if all its starts so far were slow, because they may
@@ -318,9 +323,11 @@ impl DatabaseApi for StoreFileCluster {
         endpoints: &Endpoints,
     ) -> Result<Box<dyn Connection>, SystemError> {
         let connection = self.open_connection(home, endpoints)?;
-        let connection = match self.prefix.clone() {
-            Some(prefix) => {
-                self.traffic.count_requests_of(Box::new(KeyPrefixConnection { connection, prefix }))
+        let connection = match self.keys.clone() {
+            Some(keys) => {
+                let (file, workload) = (self.file.clone(), self.workload);
+                let prefixed = KeyPrefixConnection { connection, keys, file, workload };
+                self.traffic.count_requests_of(Box::new(prefixed))
             }
             None => connection,
         };

@@ -48,18 +48,18 @@ impl StoreFileCluster {
     ) -> Result<(), String> {
         let fault = self.file.custom_faults.get(name).ok_or("unknown custom fault")?;
         let key = (name.to_owned(), target.endpoint.node);
+        let fill = |command| self.fill(command, target.endpoint, &target.endpoints);
+        let purpose = format!("heal {name} at {}", target.endpoint.node);
         if is_active {
+            let recorded = self.journal.record(&purpose, &fill(&fault.heal));
+            recorded.map_err(|error| error.to_string())?;
             self.active.lock().insert(key.clone(), target.clone());
         }
         let command = if is_active { &fault.inject } else { &fault.heal };
-        self.run(
-            &self.fill(command, target.endpoint, &target.endpoints),
-            target.pid,
-            COMMAND_TIMEOUT,
-        )
-        .await?;
+        self.run(&fill(command), target.pid, COMMAND_TIMEOUT).await?;
         if !is_active {
             self.active.lock().remove(&key);
+            self.journal.release(&purpose);
         }
         Ok(())
     }

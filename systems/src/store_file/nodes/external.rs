@@ -1,18 +1,13 @@
 //! A cluster of external nodes, which are already running and which Rashomon does not start. Only
 //! the [`faults`](super::faults) for which the store file defines commands can be injected.
-//!
-//! The nodes keep their data between test runs, so every run uses its own key prefix.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::SystemTime;
 
-use rashomon_checker::history::Value;
-use rashomon_checker::verdict::Finding;
-use rashomon_harness::operation::{Operation, TRANSACTION};
+use rashomon_checker::verdict::{Finding, FindingKind};
 use rashomon_harness::plan::Plan;
-use rashomon_harness::retry::Attempt;
 use rashomon_harness::system::{
     Applied, BoxFuture, Client, Cluster, CommandEnvironment, Ended, Leader, Survivors, SystemError,
     Unsettled,
@@ -21,15 +16,15 @@ use rashomon_harness::workload::Generator;
 use rashomon_nemesis::{Action, KeptFaults, Node, NodeFault};
 use tokio::task::JoinSet;
 
+use super::cluster::StoreFileCluster;
 use super::crash_detection::{CrashDetector, PortState, probe};
 use super::faults::CommandFaultInjector;
 use super::request_stats::RequestStats;
-use crate::client::api::{ClusterHandle, Connection, Endpoint};
-use crate::cluster::monitor::Rules;
-use crate::store_file::clients::smoke_test_filter::map_watch_event_keys;
+use crate::client::api::{ClusterHandle, Endpoint};
 
 /// A cluster that was already running before the test.
 pub(crate) struct ExternalCluster {
+    store: StoreFileCluster,
     handle: ClusterHandle,
     faults: CommandFaultInjector,
     traffic: RequestStats,
@@ -51,15 +46,20 @@ struct ActiveFault {
 }
 
 impl ExternalCluster {
-    pub(crate) fn new(
-        handle: ClusterHandle,
-        faults: CommandFaultInjector,
-        traffic: RequestStats,
-        rules: Rules,
-    ) -> Self {
+    pub(crate) fn new(store: StoreFileCluster, faults: CommandFaultInjector, plan: &Plan) -> Self {
+        let handle = ClusterHandle::new(Arc::new(store.clone()), faults.endpoints.clone(), plan);
+        let (traffic, rules) = (store.traffic.clone(), store.file.monitoring_rules());
         let (ports, mut prober) = (CrashDetector::new(rules), JoinSet::new());
         prober.spawn(ports.clone().run(faults.endpoints.clone(), traffic.clone()));
-        ExternalCluster { handle, faults, traffic, ports, _prober: prober, active: BTreeMap::new() }
+        ExternalCluster {
+            store,
+            handle,
+            faults,
+            traffic,
+            ports,
+            _prober: prober,
+            active: BTreeMap::new(),
+        }
     }
 
     async fn apply_action(
@@ -229,7 +229,14 @@ impl Cluster for ExternalCluster {
     }
 
     fn take_findings(&self) -> Vec<Finding> {
-        self.ports.take_findings()
+        let refusal = self.store.keys.as_ref().and_then(|keys| keys.take_refusal());
+        let mut findings = self.ports.take_findings();
+        findings.extend(refusal.map(|why| Finding::new(FindingKind::RunFailed, why)));
+        findings
+    }
+
+    fn deletion_of_keys(&self) -> Option<BoxFuture<'static, String>> {
+        self.store.keys.as_ref()?.deletion(self.store.clone(), || self.handle.client(0, 0).ok())
     }
 
     fn settled<'a>(&'a self, nodes: &'a BTreeSet<Node>) -> BoxFuture<'a, Result<(), Unsettled>> {
@@ -248,165 +255,8 @@ impl Cluster for ExternalCluster {
     }
 }
 
-/// Returns a key prefix for a new test run, from the current time. The random part separates runs
-/// that start in the same millisecond.
-pub(crate) fn new_key_prefix() -> Arc<str> {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    format!("{:x}{:04x}-", now.as_millis(), first_request_id() & 0xffff).into()
-}
-
 /// Returns a random first request id, because the nodes may remember the ids of earlier test runs.
 /// The id is below 2³⁰, so that clients can keep ids in a signed 32-bit integer.
 pub(crate) fn first_request_id() -> u64 {
     RandomState::new().hash_one(SystemTime::now()) >> 34
-}
-
-/// A connection that adds a prefix to every key.
-pub(crate) struct KeyPrefixConnection {
-    pub(crate) connection: Box<dyn Connection>,
-    pub(crate) prefix: Arc<str>,
-}
-
-impl KeyPrefixConnection {
-    async fn send_with_prefixed_keys(
-        &mut self,
-        endpoint: Endpoint,
-        operation: &Operation,
-        timeout: Duration,
-    ) -> Attempt {
-        let renamed = |key: &Value| Value::text(format!("{}{}", self.prefix, key.name()));
-        let key = operation.key.as_ref().map(&renamed);
-        let is_transaction = &*operation.f == TRANSACTION;
-        let value = match is_transaction {
-            true => rename_transaction_keys(&operation.value, |key| Some(renamed(key))),
-            false => operation.value.clone(),
-        };
-        let sent = Operation { f: operation.f.clone(), key, value };
-        match self.connection.send(endpoint, &sent, timeout).await {
-            Attempt::Done(value) if is_transaction => {
-                let requested = operation.steps();
-                let original_key = |key: &Value| {
-                    requested.iter().map(|it| &it.key).find(|it| renamed(it) == *key).cloned()
-                };
-                Attempt::Done(rename_transaction_keys(&value, original_key))
-            }
-            // A watch reports events for all keys, so drop the events for the keys of earlier test
-            // runs. A key that is not text is damaged, and is left for the checker.
-            Attempt::Done(value) if &*operation.f == "watch" => {
-                let original_key = |key: &Value| match key.as_text() {
-                    Some(text) => text.strip_prefix(&*self.prefix).map(Value::text),
-                    None => Some(key.clone()),
-                };
-                Attempt::Done(map_watch_event_keys(&value, original_key))
-            }
-            attempt => attempt,
-        }
-    }
-}
-
-/// Replaces the key of each step for which `rename` returns one, and keeps the rest of `value`.
-fn rename_transaction_keys(value: &Value, rename: impl Fn(&Value) -> Option<Value>) -> Value {
-    let renamed = |step: &Value| {
-        let [f, key, value] = step.as_list()? else { return None };
-        Some(Value::list([f.clone(), rename(key)?, value.clone()]))
-    };
-    let Some(steps) = value.as_list() else { return value.clone() };
-    Value::list(steps.iter().map(|step| renamed(step).unwrap_or_else(|| step.clone())))
-}
-
-impl Connection for KeyPrefixConnection {
-    fn wrapped(&mut self) -> Option<&mut dyn Connection> {
-        Some(&mut *self.connection)
-    }
-
-    fn responding_node(&self) -> Option<Node> {
-        self.connection.responding_node()
-    }
-
-    fn begin(&mut self) {
-        self.connection.begin();
-    }
-
-    fn send<'a>(
-        &'a mut self,
-        endpoint: Endpoint,
-        operation: &'a Operation,
-        timeout: Duration,
-    ) -> BoxFuture<'a, Attempt> {
-        Box::pin(self.send_with_prefixed_keys(endpoint, operation, timeout))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::store_file::clients::smoke_test_filter::SmokeTestDataFilter;
-    use crate::store_file::format::template::tests::endpoints;
-
-    /// A connection that returns the operation that it was sent.
-    struct EchoConnection;
-
-    impl Connection for EchoConnection {
-        fn send<'a>(
-            &'a mut self,
-            _: Endpoint,
-            sent: &'a Operation,
-            _: Duration,
-        ) -> BoxFuture<'a, Attempt> {
-            let seen = Value::list([sent.key.clone().unwrap_or_default(), sent.value.clone()]);
-            let is_transaction = &*sent.f == TRANSACTION;
-            let answer = if is_transaction { sent.value.clone() } else { seen };
-            Box::pin(async { Attempt::Done(answer) })
-        }
-    }
-
-    #[tokio::test]
-    async fn keys_are_prefixed_per_run() {
-        let mut prefixed =
-            KeyPrefixConnection { connection: Box::new(EchoConnection), prefix: "7-".into() };
-        let mut answer = async |operation: Operation| {
-            prefixed.send(endpoints()[0], &operation, Duration::ZERO).await
-        };
-        let seen = Value::list([Value::text("7-x"), Value::Int(5)]);
-        assert_eq!(answer(Operation::new("write", "x".into(), 5)).await, Attempt::Done(seen));
-        let txn: Operation = "txn r x, w y 1".parse().expect("an operation");
-        assert_eq!(
-            answer(txn.clone()).await,
-            Attempt::Done(txn.value.clone()),
-            "the prefix is removed from the result"
-        );
-        let sent = rename_transaction_keys(&txn.value, |key| {
-            Some(Value::text(format!("7-{}", key.name())))
-        });
-        assert_eq!(sent.to_string(), r#"[["r" "7-x" nil] ["w" "7-y" 1]]"#);
-    }
-
-    /// A connection that returns the same result for every operation.
-    struct FixedConnection(Value);
-
-    impl Connection for FixedConnection {
-        fn send<'a>(
-            &'a mut self,
-            _: Endpoint,
-            _: &'a Operation,
-            _: Duration,
-        ) -> BoxFuture<'a, Attempt> {
-            Box::pin(async { Attempt::Done(self.0.clone()) })
-        }
-    }
-
-    #[tokio::test]
-    async fn a_result_of_another_shape_is_passed_on_unchanged() {
-        let damaged_event = r#"[{"events":[[1,5,2],[3]]},{"events":7}]"#;
-        for operation in ["txn r x".parse().unwrap(), Operation::read("watch", "x".into())] {
-            for result in [r#""Error""#, "null", "[7]", r#"[["r","z",1],5]"#, damaged_event] {
-                let value: Value = serde_json::from_str(result).expect(result);
-                let filter = SmokeTestDataFilter::new(Box::new(FixedConnection(value.clone())));
-                let mut prefixed =
-                    KeyPrefixConnection { connection: Box::new(filter), prefix: "7-".into() };
-                let attempt = prefixed.send(endpoints()[0], &operation, Duration::ZERO).await;
-                assert_eq!(attempt, Attempt::Done(value), "{operation}");
-            }
-        }
-    }
 }

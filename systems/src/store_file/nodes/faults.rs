@@ -2,9 +2,10 @@
 //! `kubectl` or any other tool.
 //!
 //! Every injected fault is healed when the run ends, when it fails, or when the cluster is dropped.
-//! Nothing heals it if this process is killed with `kill -9`.
+//! If this process is killed, `rashomon heal` finds the commands in the run's journal.
 
 use std::collections::BTreeSet;
+use std::io::{self, Write};
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -13,6 +14,7 @@ use std::time::{Duration, Instant};
 
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::SystemError;
+use rashomon_harness::system::redaction::redact;
 use rashomon_nemesis::{
     Action, FaultKind, FaultKinds, Grudge, KeptFaults, Node, NodeFault, Part, Shutdown,
 };
@@ -20,6 +22,7 @@ use serde::Deserialize;
 use tokio::task::JoinSet;
 
 use super::command;
+use super::healing_journal::HealingJournal;
 use crate::client::api::{Endpoint, Endpoints};
 use crate::store_file::format::template::{
     LinkScope, ListFormat, NodePlaceholders, NodeScope, PlaceholderScope, Template,
@@ -36,6 +39,10 @@ const SHUTDOWN_HEAL_ATTEMPTS: u32 = 2;
 /// Time for which `Drop` waits for the commands that heal faults. After that, the commands continue
 /// in the background.
 const DROP_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Shell code that runs each of its arguments as a script, and fails if one does.
+const RUN_EACH_ARGUMENT: &str =
+    r#"code=0; for script; do /bin/sh -c "$script" || code=1; done; exit $code"#;
 
 /// The `[faults]` table: command templates that each act on one node.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
@@ -169,17 +176,56 @@ pub(crate) struct CommandFaultInjector {
     /// The working directory of commands.
     pub(crate) directory: Arc<Path>,
     pub(crate) run: RunDir,
+    pub(crate) journal: HealingJournal,
     pub(crate) state: ActiveCommandFaults,
 }
 
 /// The faults that were injected and not yet healed.
 #[derive(Debug, Default)]
 pub(crate) struct ActiveCommandFaults {
-    is_cut: bool,
+    /// The nodes at either end of a cut link.
+    cut: BTreeSet<Node>,
     down: BTreeSet<Node>,
     paused: BTreeSet<Node>,
     /// Whether the test run is ending.
     is_stopping: bool,
+}
+
+/// A way to heal a node, in the order in which they are applied.
+#[derive(Clone, Copy)]
+enum Healing {
+    OpenLinks,
+    Resume,
+    Start,
+}
+
+impl Healing {
+    const ALL: [Healing; 3] = [Healing::OpenLinks, Healing::Resume, Healing::Start];
+
+    fn command(self, commands: &FaultCommands) -> Option<&Template<NodeScope>> {
+        match self {
+            Healing::OpenLinks => commands.heal.as_ref(),
+            Healing::Resume => commands.resume.as_ref(),
+            Healing::Start => commands.start.as_ref(),
+        }
+    }
+
+    /// Returns the nodes that need this healing.
+    fn nodes(self, state: &ActiveCommandFaults) -> &BTreeSet<Node> {
+        match self {
+            Healing::OpenLinks => &state.cut,
+            Healing::Resume => &state.paused,
+            Healing::Start => &state.down,
+        }
+    }
+
+    fn purpose(self, node: Node) -> String {
+        match self {
+            Healing::OpenLinks => format!("open the links of {node}"),
+            Healing::Resume => format!("resume {node}"),
+            Healing::Start => format!("start {node}"),
+        }
+    }
 }
 
 /// A command with its placeholders filled in.
@@ -224,7 +270,7 @@ impl CommandFaultInjector {
 
     /// Whether any link is cut.
     pub(crate) fn is_cut(&self) -> bool {
-        self.state.is_cut
+        !self.state.cut.is_empty()
     }
 
     /// Runs the commands for an action, and describes them. Returns `None` if the file has no command for it.
@@ -233,13 +279,36 @@ impl CommandFaultInjector {
         action: &Action,
         kept: &KeptFaults,
     ) -> Result<Option<String>, SystemError> {
-        match action {
+        let applied = match action {
             Action::Heal => self.heal_links().await.map(Some),
             Action::Restart(nodes) => self.restart_nodes(nodes.clone()).await.map(Some),
             Action::Cure(Part::Process) => self.resume_nodes(kept).await.map(Some),
             Action::Cure(_) => Ok(Some(String::new())),
             action => self.inject_fault(action).await,
+        };
+        self.update_journal().and(applied)
+    }
+
+    /// Returns the script of `healing` for `endpoint`, if that needs it.
+    fn due_script(&self, healing: Healing, endpoint: Endpoint) -> Option<String> {
+        let is_due = healing.nodes(&self.state).contains(&endpoint.node);
+        let command = healing.command(&self.commands).filter(|_| is_due)?;
+        Some(self.build_command(String::new(), command, endpoint, |_| None).local_script())
+    }
+
+    /// Makes the journal list the commands that the faults in `state` need. A fault is added there
+    /// before it is injected.
+    fn update_journal(&self) -> Result<(), SystemError> {
+        for endpoint in self.endpoints.iter() {
+            for healing in Healing::ALL {
+                let purpose = healing.purpose(endpoint.node);
+                match self.due_script(healing, *endpoint) {
+                    Some(script) => self.journal.record(&purpose, &script)?,
+                    None => self.journal.release(&purpose),
+                }
+            }
         }
+        Ok(())
     }
 
     /// Returns the number of packets that partitions have dropped at `nodes`. If the `dropped`
@@ -299,7 +368,8 @@ impl CommandFaultInjector {
         };
         let invocations: Vec<NodeCommand> = grudge.links().map(invocation).collect();
         let links = invocations.len();
-        self.state.is_cut = true;
+        self.state.cut.extend(grudge.links().flat_map(|(from, to)| [from, to]));
+        self.update_journal()?;
         self.run_concurrently(invocations, 1).await?;
         Ok(Some(if links > 0 { format!("{links} links cut") } else { String::new() }))
     }
@@ -313,6 +383,7 @@ impl CommandFaultInjector {
         let Some(command) = command else { return Ok(None) };
         let nodes: BTreeSet<Node> = nodes.difference(&self.state.down).copied().collect();
         self.state.down.extend(&nodes);
+        self.update_journal()?;
         let summary = self.run_on_nodes(&command, &nodes, verb, 1).await?;
         self.state.paused.retain(|node| !nodes.contains(node));
         Ok(Some(summary))
@@ -322,16 +393,16 @@ impl CommandFaultInjector {
         let Some(command) = self.commands.pause.clone() else { return Ok(None) };
         let nodes: BTreeSet<Node> = nodes.difference(&self.unresponsive()).copied().collect();
         self.state.paused.extend(&nodes);
+        self.update_journal()?;
         self.run_on_nodes(&command, &nodes, "paused", 1).await.map(Some)
     }
 
     async fn heal_links(&mut self) -> Result<String, SystemError> {
-        let Some(heal) = self.commands.heal.clone().filter(|_| self.state.is_cut) else {
+        let Some(heal) = self.commands.heal.clone().filter(|_| self.is_cut()) else {
             return Ok(String::new());
         };
-        let all = self.endpoints.iter().map(|endpoint| endpoint.node).collect();
-        self.run_on_nodes(&heal, &all, "healed", self.heal_attempts()).await?;
-        self.state.is_cut = false;
+        self.run_on_nodes(&heal, &self.state.cut, "healed", self.heal_attempts()).await?;
+        self.state.cut.clear();
         Ok("all links open".into())
     }
 
@@ -361,9 +432,13 @@ impl CommandFaultInjector {
             self.heal_links().await,
             self.resume_nodes(&KeptFaults::default()).await,
             self.restart_nodes(down).await,
+            self.update_journal().map(|()| String::new()),
         ] {
             if let Err(error) = result {
-                eprintln!("{error}");
+                report(&format!(
+                    "{error}; to try again, run `rashomon heal {}`",
+                    self.run.path().display()
+                ));
             }
         }
         self.state = ActiveCommandFaults::default();
@@ -378,12 +453,14 @@ impl CommandFaultInjector {
             let node_dir = self.run.node(&endpoint.node.to_string());
             let written = match self.run_node_command(&invocation).await {
                 Ok(log) => std::fs::create_dir_all(&node_dir)
-                    .and_then(|()| std::fs::write(node_dir.join("log"), log))
+                    .and_then(|()| {
+                        std::fs::write(node_dir.join("log"), redact(&String::from_utf8_lossy(&log)))
+                    })
                     .map_err(|error| format!("cannot write to {}: {error}", node_dir.display())),
                 Err(reason) => Err(format!("cannot {}: {reason}", invocation.description)),
             };
             if let Err(reason) = written {
-                eprintln!("{reason}");
+                report(&reason);
             }
         }
     }
@@ -465,45 +542,47 @@ impl CommandFaultInjector {
 /// Heals the faults that are still active if [`CommandFaultInjector::heal_all_and_fetch_logs`] was not called or was cancelled.
 impl Drop for CommandFaultInjector {
     fn drop(&mut self) {
-        let (FaultCommands { heal, resume, start, .. }, state) = (&self.commands, &self.state);
         let mut children = Vec::new();
         for endpoint in self.endpoints.iter() {
-            let steps = [
-                (heal, state.is_cut),
-                (resume, state.paused.contains(&endpoint.node)),
-                (start, state.down.contains(&endpoint.node)),
-            ];
-            let needed = steps
-                .into_iter()
-                .filter_map(|(step, is_needed)| step.as_ref().filter(|_| is_needed));
-            let scripts: Vec<String> = needed
-                .map(|step| {
-                    self.build_command(String::new(), step, *endpoint, |_| None).local_script()
-                })
-                .collect();
+            let due =
+                Healing::ALL.into_iter().filter_map(|healing| self.due_script(healing, *endpoint));
+            let scripts: Vec<String> = due.collect();
             if scripts.is_empty() {
                 continue;
             }
             // The commands may outlive this process, so they cannot use the async runtime. Their
             // own process group shields them, and any node that they start, from Ctrl-C.
             let mut command = Command::new(command::SHELL);
-            command
-                .args(["-c", r#"for script; do /bin/sh -c "$script"; done"#, "sh"])
-                .args(scripts);
+            command.args(["-c", RUN_EACH_ARGUMENT, "sh"]).args(scripts);
             command.current_dir(&self.directory).process_group(0);
             rashomon_nemesis::proxy_variables::bypass(&mut command);
             command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
             match command.spawn() {
-                Ok(child) => children.push(child),
-                Err(error) => eprintln!("cannot heal the faults of {}: {error}", endpoint.node),
+                Ok(child) => children.push((endpoint.node, child)),
+                Err(error) => {
+                    report(&format!("cannot heal the faults of {}: {error}", endpoint.node))
+                }
             }
         }
         let started = Instant::now();
         while !children.is_empty() && started.elapsed() < DROP_TIMEOUT {
             std::thread::sleep(Duration::from_millis(10));
-            children.retain_mut(|child| matches!(child.try_wait(), Ok(None)));
+            children.retain_mut(|(node, child)| {
+                let status = child.try_wait();
+                if matches!(status, Ok(Some(status)) if status.success()) {
+                    Healing::ALL
+                        .iter()
+                        .for_each(|healing| self.journal.release(&healing.purpose(*node)));
+                }
+                matches!(status, Ok(None))
+            });
         }
     }
+}
+
+/// Prints an error. Unlike `eprintln!`, this does not panic once the terminal is closed.
+fn report(message: &str) {
+    let _ = writeln!(io::stderr(), "{}", redact(message));
 }
 
 /// Runs `script`, and returns its standard output if it succeeds.
@@ -537,6 +616,7 @@ mod tests {
             list_format: file(&text).list_format(),
             directory: directory.into(),
             run: RunDir::create(directory, "run", SystemTime::UNIX_EPOCH).expect("a directory"),
+            journal: HealingJournal::none(),
             state: ActiveCommandFaults::default(),
         }
     }
@@ -612,10 +692,7 @@ mod tests {
         }
         take_log(directory.path());
         drop(faults);
-        assert_eq!(
-            take_log(directory.path()),
-            ["heal n1", "heal n2", "heal n3", "resume n2", "start n3"]
-        );
+        assert_eq!(take_log(directory.path()), ["heal n1", "heal n2", "resume n2", "start n3"]);
     }
 
     #[tokio::test]

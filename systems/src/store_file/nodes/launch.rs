@@ -16,7 +16,7 @@ use super::cluster::StoreFileCluster;
 use super::command::SHELL;
 use super::server_command::exec_server;
 use super::topology::NodeDescription;
-use super::{host_names, private_view, steps};
+use super::{caches, host_names, private_view, steps};
 use crate::client::api::{Endpoint, Endpoints};
 use crate::cluster::after_restart::AfterRestartStatus;
 use crate::cluster::managed_cluster::{
@@ -153,10 +153,18 @@ impl StoreFileCluster {
         }
         let start = self.fill(start, endpoint, endpoints);
         script += &exec_server(&start).unwrap_or(start);
-        let directory = match self.file.confine && !hosts::has_namespaces() {
-            true => private_view::create(&self.directory, &scratch.join("view"))?,
-            false => self.directory.to_path_buf(),
-        };
+        let mut directory = self.directory.to_path_buf();
+        if self.file.confines() && !hosts::has_namespaces() {
+            directory = private_view::create(&directory, &scratch.join("view"))?;
+            let own = &self.file.topology.node(endpoint.node).variables;
+            for (name, path) in caches::variables(scratch)? {
+                if own.iter().all(|(variable, _)| variable != name) {
+                    let path = shlex::try_quote(path.to_str().unwrap_or_default())
+                        .map_err(io::Error::other)?;
+                    script.insert_str(0, &format!("export {name}={path}; "));
+                }
+            }
+        }
         Ok(vec![SHELL.into(), "-c".into(), script.into(), directory.into()])
     }
 
@@ -186,6 +194,10 @@ impl StoreFileCluster {
         container: Container,
     ) -> Confinement {
         let mut confinement = managed_cluster::confinement(launch, &self.directory);
+        if image.is_none() {
+            let directories = caches::copied_directories(&self.directory);
+            directories.iter().for_each(|directory| confinement.private_copy(directory));
+        }
         for directory in &self.file.private_directories {
             confinement.private_directory(&self.directory.join(directory));
         }
@@ -412,7 +424,7 @@ impl Database for StoreFileCluster {
             (words.remove(0).into(), directory.node(&node.to_string()).join("log"));
         let launch = Launch { program, args: words, data, log };
         let has_project = self.file.command_setup.is_embedded && image.is_none();
-        let mut confinement = (self.file.confine || image.is_some() || has_project)
+        let mut confinement = (self.file.confines() || image.is_some() || has_project)
             .then(|| self.confine(endpoint, &launch, image.as_ref(), container));
         if let Some(confinement) = confinement.as_mut().filter(|_| has_project) {
             confinement.private_project(self.project(&scratch)?);
@@ -439,6 +451,12 @@ impl Database for StoreFileCluster {
 
     fn confinement(&self, endpoint: Endpoint, _: &Launch) -> Option<Confinement> {
         self.launched.lock().get(&endpoint.node)?.confinement.clone()
+    }
+
+    fn directory_of_confined(&self, node: Node) -> Option<PathBuf> {
+        let is_confined = self.file.confines() && self.file.topology.node(node).image.is_none();
+        let project = self.directories_of_commands(node).map(|directories| directories.data);
+        is_confined.then(|| project.unwrap_or_else(|| self.directory.to_path_buf()))
     }
 
     fn change_members(

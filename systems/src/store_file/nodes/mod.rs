@@ -1,5 +1,7 @@
 //! Starts or attaches to the nodes of a store file, probes them, and injects their faults.
 
+#[cfg(target_os = "linux")]
+mod caches;
 pub(crate) mod cluster;
 pub(crate) mod command;
 pub(crate) mod crash_detection;
@@ -7,12 +9,14 @@ pub(crate) mod custom_faults;
 pub(crate) mod external;
 pub(crate) mod faults;
 pub(crate) mod first_start;
+pub(crate) mod healing_journal;
 pub(crate) mod host_names;
 #[cfg(target_os = "linux")]
 pub(crate) mod launch;
 pub(crate) mod leader;
 #[cfg(target_os = "linux")]
 pub(crate) mod namespaces;
+pub(crate) mod own_keys;
 #[cfg(target_os = "linux")]
 mod private_view;
 #[cfg(target_os = "linux")]

@@ -25,10 +25,10 @@ pub(crate) fn why_needed(file: &File, path: &Path) -> Option<String> {
     if let Some((key, what, _)) = mounting.into_iter().find(|(.., is_used)| *is_used) {
         return Some(format!("{}: {what} needs namespaces", place(key)));
     }
-    if file.confine && Protection::of_machine() == Protection::None {
+    if file.confines() && Protection::of_machine() == Protection::None {
         return Some(format!(
-            "{}: `confine = true` needs namespaces or the Landlock of Linux 5.19; remove that line \
-             if the nodes may change your files",
+            "{}: confining its nodes needs namespaces or the Landlock of Linux 5.19; if they may change \
+             your files, set `confine = false` or pass --no-confine",
             place("confine")
         ));
     }

@@ -1,4 +1,4 @@
-//! Gives a confined node a working directory of its own where nothing can be mounted.
+//! Gives a confined node its own view of a directory where nothing can be mounted.
 
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};

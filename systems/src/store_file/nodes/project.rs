@@ -48,7 +48,7 @@ impl StoreFileCluster {
         let relative = |path: &PathBuf| Some(path.strip_prefix(&directory).ok()?.to_owned());
         let hidden = hidden.iter().filter(is_topmost).filter_map(relative).collect();
         let is_data_directory = self.is_project_the_data_directory();
-        Ok(Project { directory, hidden, protects_machine: self.file.confine, is_data_directory })
+        Ok(Project { directory, hidden, protects_machine: self.file.confines(), is_data_directory })
     }
 
     fn is_project_the_data_directory(&self) -> bool {

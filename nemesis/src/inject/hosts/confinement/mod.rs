@@ -5,15 +5,17 @@
 //! compatibility: a *private* directory, which only this node sees, is mounted over each directory
 //! that the node must write to. It can expose the original entries as read-only bind mounts.
 //!
-//! Overlayfs is unsuitable: without root it cannot write to a directory owned by another user, and
-//! it would expose the files of a production instance of the same database. Confinement protects
-//! against misconfiguration, not against a malicious binary.
+//! The user's own directories can be overlays instead. That suits no others: without root an overlay
+//! cannot write to a directory owned by another user, and it would expose the files of a production
+//! instance of the same database. Confinement protects against misconfiguration, not against a
+//! malicious binary.
 
 mod container;
 pub(crate) mod container_files;
 mod data_use;
 mod mounted_copy;
 pub(super) mod mounts;
+mod private_copies;
 mod process_namespace;
 mod process_settings;
 mod project_overlay;
@@ -87,6 +89,8 @@ pub struct Confinement {
     writable: Vec<PathBuf>,
     visible: Vec<PathBuf>,
     private: BTreeMap<PathBuf, PrivateDirectory>,
+    /// The directories of which the node gets private copies.
+    copied: BTreeSet<PathBuf>,
     /// The unpacked container image, if any, that is the node's root file system.
     root: Option<PathBuf>,
     host_name: Option<String>,
@@ -122,6 +126,7 @@ impl Confinement {
             private: directories
                 .map(|path| (resolve_path(path), PrivateDirectory::default()))
                 .collect(),
+            copied: BTreeSet::new(),
             working_directory,
             root: None,
             host_name: None,
@@ -274,6 +279,7 @@ impl Confinement {
             mounts::make_read_only(mount_point)?;
         }
         self.mount_project(machine)?;
+        let copies = self.mount_private_copies(machine)?;
         if self.root.is_none() {
             self.replace_run_directory(&kept)?;
         }
@@ -286,6 +292,9 @@ impl Confinement {
         mounts::mount_tmpfs(Path::new("/dev/shm"), None, is_container)?;
         // The map is sorted, so a directory comes before those below it.
         for (directory, private) in &self.private {
+            if !private.is_data && copies.iter().any(|copy| directory.starts_with(copy)) {
+                continue;
+            }
             if self.root.is_none() || !private.is_data && self.container.working_directory.is_none()
             {
                 self.make_directory_private(directory, private)?;

@@ -149,7 +149,7 @@ impl ClientProcess {
         log: &Path,
         start_time: StartTime,
     ) -> io::Result<Self> {
-        let (errors, error_pipe) = StandardError::capture(Some(log))?;
+        let (errors, error_pipe) = StandardError::capture(Some(crate::programs::open_log(log)?))?;
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(error_pipe);
         // A separate process group shields the client from Ctrl-C, because the client still has to
         // perform the final reads after an interrupt.

@@ -316,7 +316,7 @@ impl SmokeTest<'_> {
         if !before.is_nil() && before != *initial {
             let why = "set `nil` in `[read]` to the responses that mean a missing key, \
                        or return null from the client; if the value is left from an earlier run, keep \
-                       the nodes' files in {data}, or set `confine = true`";
+                       the nodes' files in {data}";
             return Err(setup_error(&format!(
                 "a key that was never written reads as {before}: {why}"
             )));

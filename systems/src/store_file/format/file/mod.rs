@@ -11,7 +11,10 @@ use std::path::{Path, PathBuf};
 use rashomon_checker::consistency::Clocks;
 use rashomon_harness::guarantees::Guarantees;
 use rashomon_harness::operation::Operation;
-use rashomon_harness::system::{Variation, redaction};
+use rashomon_harness::run::inputs::is_saved_copy;
+use rashomon_harness::system::Variation;
+use rashomon_harness::system::redaction::credentials::withhold_from_file;
+use rashomon_harness::system::redaction::redact_output;
 use rashomon_harness::workload::{self, WorkloadName};
 use rashomon_nemesis::Node;
 use serde::Deserialize;
@@ -99,8 +102,8 @@ pub(crate) struct File {
     /// A command that prints the server's version, for bug reports. It runs once, for the first
     /// node, when the nodes are ready. The first line of its output is used.
     pub(crate) version: Option<Template<NodeScope>>,
-    /// Further files and directories that the commands need, relative to the store file. Each run
-    /// saves them, along with the scripts that the commands name or import.
+    /// Files and directories that each run saves, besides the scripts that the commands name, such as
+    /// modules and configurations. They are relative to the store file.
     #[serde(default)]
     pub(crate) files: Vec<PathBuf>,
     /// Groups of nodes with their own commands, in start order. They may have 32 nodes in total.
@@ -163,10 +166,14 @@ pub(crate) struct File {
     /// Custom faults, by name (lower-case letters, digits and hyphens).
     #[serde(default)]
     pub(crate) custom_faults: BTreeMap<String, CustomFault>,
-    /// Whether started nodes see this machine's files read-only. They can write to `{data}`, and
-    /// create private files in `/tmp` and next to the store file. Default: false.
+    /// Whether started nodes are kept from changing this machine's files. They can write to `{data}`
+    /// and `$TMPDIR`, and their changes to their project and caches are private. `--no-confine`
+    /// overrides it. Default: true.
+    pub(crate) confine: Option<bool>,
+    /// Whether workloads may change any data of the external nodes. Otherwise every update must name a
+    /// key, which gets the run's prefix. Default: false.
     #[serde(default)]
-    pub(crate) confine: bool,
+    pub(crate) disposable: bool,
     /// Directories of which each confined node gets a private, initially empty instance. They need
     /// not exist, and may be relative to the store file.
     #[serde(default)]
@@ -407,10 +414,15 @@ impl File {
         let text = rashomon_harness::text_file::read(path).map_err(|error| {
             format!("cannot read {name}: {error}; `rashomon init store.toml` writes one")
         })?;
-        let file = Self::of_text((path, &text), directory, settings);
+        if is_saved_copy(path) {
+            // The copy has variables in place of the original's credentials.
+            let original = directory.join(path.file_name().unwrap_or_default());
+            withhold_from_file(&rashomon_harness::text_file::read(&original).unwrap_or_default());
+        }
+        let file = Self::of_text((path, &withhold_from_file(&text)), directory, settings);
         file.map_err(|FileError { line, message }| match line {
-            Some(line) => format!("{name}, line {line}: {}", redaction::redact(&message)),
-            None => format!("{name}: {}", redaction::redact(&message)),
+            Some(line) => format!("{name}, line {line}: {}", redact_output(&message)),
+            None => format!("{name}: {}", redact_output(&message)),
         })
     }
 
@@ -438,12 +450,14 @@ impl File {
         text: &str,
         settings: &[(String, String)],
     ) -> Result<Self, FileError> {
-        let (text, settings::Overrides { client, clocks }) = settings::apply(text, settings)?;
+        let (text, settings::Overrides { client, clocks, confine }) =
+            settings::apply(text, settings)?;
         let mut file = environment::parse(&text)?;
         if let Some(client) = client {
             let client = environment::expand(client, &text).and_then(|it| Template::parse(&it));
             file.client = Some(client.map_err(|message| format!("client: {message}"))?);
         }
+        file.confine = confine.or(file.confine);
         file.resolve_clocks(clocks, &text)?;
         file.faults.add_defaults();
         file.add_command_defaults(&text);
@@ -502,6 +516,11 @@ impl File {
     pub(crate) fn starts_nodes(&self) -> bool {
         let runs_image = self.image.is_some() && self.nodes.is_empty();
         self.start.is_some() || !self.roles.is_empty() || self.compose.is_some() || runs_image
+    }
+
+    /// Whether the started nodes that have no image are confined.
+    pub(crate) fn confines(&self) -> bool {
+        self.starts_nodes() && self.confine != Some(false)
     }
 
     /// Returns the operations that the file defines, in `[operations]` or in a dedicated table.
@@ -607,7 +626,7 @@ impl File {
         }
     }
 
-    fn request_for(&self, f: &str) -> Option<&Request> {
+    pub(crate) fn request_for(&self, f: &str) -> Option<&Request> {
         match self.operations.get(f) {
             Some(declared_operations) => declared_operations.get_ref().request.as_ref(),
             None => self.request_table_for(if f == "get" { "read" } else { f }),
@@ -742,7 +761,10 @@ request = "PUT /{key}"
                 .is_some()
         );
         let error = parse("stael", "true").unwrap_err();
-        assert_eq!(error.message, "unknown setting \"stael\"; known: stale, client, clocks");
+        assert_eq!(
+            error.message,
+            "unknown setting \"stael\"; known: stale, client, clocks, confine"
+        );
     }
 
     #[test]

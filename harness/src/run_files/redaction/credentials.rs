@@ -1,0 +1,270 @@
+//! Replaces the credentials that a store file or a setting spells out by `{env:NAME}`.
+//!
+//! The rest of Rashomon then sees only the variable, and hides its value like that of any other. This
+//! process remembers the value. Another one needs the original file, or the variable.
+
+use std::collections::BTreeMap;
+use std::env::VarError;
+use std::ops::Range;
+use std::path::Path;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use toml::Spanned;
+use toml::de::{DeTable, DeValue};
+
+use super::recognition::{credentials_in, is_literal, is_secret, passwords_in_options};
+use super::secret::{MIN_BYTES, MIN_WORD_BYTES};
+use crate::text::text_file;
+
+/// The start of the names of the variables that stand for the credentials of a file.
+const FILE_PREFIX: &str = "RASHOMON_SECRET_";
+/// The same for those of the command line, which may override one of the file's.
+const SETTING_PREFIX: &str = "RASHOMON_SETTING_";
+
+/// The values of variables, by their names.
+type Variables = BTreeMap<String, String>;
+
+/// The variables that stand for credentials.
+static WITHHELD: Mutex<Variables> = Mutex::new(Variables::new());
+/// The variables whose values have been inserted into a store file.
+static INSERTED: Mutex<Variables> = Mutex::new(Variables::new());
+
+fn lock(variables: &Mutex<Variables>) -> MutexGuard<'_, Variables> {
+    variables.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Returns the value of the environment variable `name`, or of the credential that it stands for.
+///
+/// # Errors
+/// When there is neither, or the value is not text.
+pub fn variable(name: &str) -> Result<String, VarError> {
+    let value = lock(&WITHHELD).get(name).cloned().map_or_else(|| std::env::var(name), Ok)?;
+    lock(&INSERTED).insert(name.to_owned(), value.clone());
+    Ok(value)
+}
+
+/// Returns `command` with `{env:NAME}` in place of each value that [`variable`] has returned. Unlike
+/// the result of [`redact`](super::redact), it can be expanded again.
+pub fn unexpand(command: &str) -> String {
+    let inserted = lock(&INSERTED);
+    let (mut unexpanded, mut rest) = (String::new(), command);
+    while let Some(first) = rest.chars().next() {
+        let here = inserted
+            .iter()
+            .filter(|(_, value)| value.len() >= MIN_WORD_BYTES && rest.starts_with(*value));
+        let (text, length) = match here.max_by_key(|(_, value)| value.len()) {
+            Some((name, value)) => (format!("{{env:{name}}}"), value.len()),
+            None => (first.to_string(), first.len_utf8()),
+        };
+        unexpanded += &text;
+        rest = &rest[length..];
+    }
+    unexpanded
+}
+
+/// Returns the value of the variable `name`, which may stand for a credential of `store_file`.
+pub fn variable_of(store_file: &Path, name: &str) -> Option<String> {
+    let mut credentials = Variables::new();
+    replace_in_file(&text_file::read(store_file).unwrap_or_default(), &mut credentials);
+    credentials.remove(name).or_else(|| std::env::var(name).ok())
+}
+
+/// Returns whether the variable `name` stands for a credential that a run did not save.
+pub fn is_withheld(name: &str) -> bool {
+    name.starts_with(FILE_PREFIX) || name.starts_with(SETTING_PREFIX)
+}
+
+/// Returns the `value` that the command line gives to the setting `name`, without its credentials.
+/// `file` is the text of the store file.
+pub fn withhold_from_setting(name: &str, value: &str, file: &str) -> String {
+    if DeTable::parse(file).is_ok_and(|document| is_varied(document.get_ref(), name)) {
+        return value.to_owned();
+    }
+    // If the shell has inserted a variable, a repeated run can use that too.
+    let is_source = |(variable, text): &(String, String)| {
+        text == value && (is_secret(variable, text) || is_secret(name, text))
+    };
+    let mut inherited = std::env::vars_os().filter_map(|(variable, text)| {
+        Some((variable.into_string().ok()?, text.into_string().ok()?))
+    });
+    let is_name = |variable: &str| variable.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
+    if let Some((variable, _)) = inherited.find(is_source)
+        && is_name(&variable)
+        && value.len() >= MIN_BYTES
+        && is_literal(value)
+    {
+        return format!("{{env:{variable}}}");
+    }
+    replace_in_string(SETTING_PREFIX, &["settings", name], value, &mut lock(&WITHHELD))
+}
+
+/// Returns the `text` of a store file without its credentials. Every line keeps its number.
+pub fn withhold_from_file(text: &str) -> String {
+    replace_in_file(text, &mut lock(&WITHHELD))
+}
+
+/// Like [`withhold_from_file`], for the copy that a run saves. Its variables have the names that they
+/// get in a process that reads no other store file.
+pub(crate) fn copy_without_credentials(text: &str) -> String {
+    replace_in_file(text, &mut Variables::new())
+}
+
+/// Returns whether `[vary]` lists values for the setting `name`, which is then no secret.
+fn is_varied(document: &DeTable<'_>, name: &str) -> bool {
+    document.get("vary").is_some_and(|vary| vary.get_ref().get(name).is_some())
+}
+
+/// Adds each credential to `variables`, unless it is there. Invalid TOML is left for its reader to report.
+fn replace_in_file(text: &str, variables: &mut Variables) -> String {
+    let Ok(document) = DeTable::parse(text) else { return text.to_owned() };
+    let mut strings = Vec::new();
+    for (key, value) in document.get_ref() {
+        collect_strings(vec![key.get_ref()], value, &mut strings);
+    }
+    rashomon_checker::sort::by(&mut strings, |string| string.span.start);
+    let (mut replaced, mut end) = (String::new(), 0);
+    for FileString { keys, span, value } in strings {
+        match keys[..] {
+            // Runs record these texts, so they cannot have variables.
+            ["name"] | ["vary", ..] | ["workloads", _, "operations", ..] => continue,
+            ["settings", name] if is_varied(document.get_ref(), name) => continue,
+            _ => {}
+        }
+        let new_value = replace_in_string(FILE_PREFIX, &keys, value, variables);
+        if new_value != value {
+            replaced += &text[end..span.start];
+            replaced += &rewrite_string(&text[span.clone()], value, &new_value);
+            end = span.end;
+        }
+    }
+    replaced + &text[end..]
+}
+
+/// A string in a TOML file.
+struct FileString<'a> {
+    keys: Vec<&'a str>,
+    /// The place of its source, with the quotes.
+    span: Range<usize>,
+    value: &'a str,
+}
+
+fn collect_strings<'a>(
+    keys: Vec<&'a str>,
+    value: &'a Spanned<DeValue<'_>>,
+    strings: &mut Vec<FileString<'a>>,
+) {
+    match value.get_ref() {
+        DeValue::String(string) => {
+            strings.push(FileString { keys, span: value.span(), value: string })
+        }
+        DeValue::Array(items) => {
+            items.iter().for_each(|item| collect_strings(keys.clone(), item, strings));
+        }
+        DeValue::Table(table) => {
+            for (key, item) in table {
+                collect_strings([&keys[..], &[key.get_ref()]].concat(), item, strings);
+            }
+        }
+        _ => {}
+    }
+}
+
+/// Returns TOML for the string `new`, with as many lines as the `source` of the string `old`.
+fn rewrite_string(source: &str, old: &str, new: &str) -> String {
+    if source.contains(old) {
+        return source.replacen(old, new, 1);
+    }
+    // JSON's escapes are valid in TOML, where a backslash also joins lines.
+    let quoted = serde_json::Value::from(new).to_string();
+    format!(
+        "\"\"{}{}\"\"\"",
+        &quoted[..quoted.len() - 1],
+        "\\\n".repeat(source.matches('\n').count())
+    )
+}
+
+/// Replaces the credentials in the `string` at `keys` by variables whose names start with `prefix`.
+fn replace_in_string(
+    prefix: &str,
+    keys: &[&str],
+    string: &str,
+    variables: &mut Variables,
+) -> String {
+    let last_key = keys.last().copied().unwrap_or_default().to_ascii_uppercase();
+    let stem = prefix.to_owned() + &last_key.replace(|c: char| !c.is_ascii_alphanumeric(), "_");
+    let mut found: Vec<&str> = match whole_credential(keys, string) {
+        Some(credential) => vec![credential],
+        None => credentials_in(string).chain(passwords_in_options(string)).collect(),
+    };
+    let offset = |part: &str| part.as_ptr().addr() - string.as_ptr().addr();
+    rashomon_checker::sort::by(&mut found, |credential| offset(credential));
+    let (mut replaced, mut end) = (String::new(), 0);
+    for credential in found {
+        if offset(credential) >= end {
+            replaced += &string[end..offset(credential)];
+            replaced += &format!("{{env:{}}}", name_variable(&stem, credential, variables));
+            end = offset(credential) + credential.len();
+        }
+    }
+    replaced + &string[end..]
+}
+
+/// Returns the credential that `string` is, if its `keys` say so. A header's scheme is no part of it.
+fn whole_credential<'a>(keys: &[&str], string: &'a str) -> Option<&'a str> {
+    let (name, credential) = match keys {
+        [.., "headers", name] => match string.split_once(' ') {
+            Some((scheme, rest)) if scheme.chars().all(char::is_alphabetic) => (name, rest),
+            _ => (name, string),
+        },
+        [.., "settings" | "env", name] => (name, string),
+        _ => return None,
+    };
+    // A setting such as `per_key=3` only sounds secret.
+    (is_secret(name, credential) && is_literal(credential) && credential.len() >= MIN_WORD_BYTES)
+        .then_some(credential)
+}
+
+/// Returns the name of a variable that has the value `credential`, and adds it if necessary.
+fn name_variable(stem: &str, credential: &str, variables: &mut Variables) -> String {
+    let mut name = stem.to_owned();
+    for number in 2.. {
+        if variables.entry(name.clone()).or_insert_with(|| credential.to_owned()) == credential {
+            break;
+        }
+        name = format!("{stem}_{number}");
+    }
+    name
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn credentials_become_variables_and_the_rest_of_the_file_stays() {
+        let text = r#"start = """db --password zq-1 --token=a \
+            --secret=$WORD --tls-key=a.key"""
+sql = 'postgres://zq-2:zq-2@{address}' # a comment
+settings = { admin_password = "zq-3", auth = "on", per_key = "3" }
+headers = { Authorization = "Bearer zq-4", Idempotency-Key = "{id}", Accept = "a" }
+read.request = "GET /?key={key}&api_key=zq-5&x=1"
+write.request = "PUT /?api_key=zq-6&token={env:A}"
+"#;
+        let expected = r#"start = """db --password {env:@START} --token=a --secret=$WORD --tls-key=a.key\
+"""
+sql = 'postgres://zq-2:{env:@SQL}@{address}' # a comment
+settings = { admin_password = "{env:@ADMIN_PASSWORD}", auth = "on", per_key = "3" }
+headers = { Authorization = "Bearer {env:@AUTHORIZATION}", Idempotency-Key = "{id}", Accept = "a" }
+read.request = "GET /?key={key}&api_key={env:@REQUEST}&x=1"
+write.request = "PUT /?api_key={env:@REQUEST_2}&token={env:A}"
+"#;
+        let mut variables = Variables::new();
+        let replaced = replace_in_file(text, &mut variables);
+        assert_eq!(replaced, expected.replace("env:@", &format!("env:{FILE_PREFIX}")));
+        assert_eq!(replace_in_file(&replaced, &mut variables), replaced);
+        let expanded = variables
+            .iter()
+            .fold(replaced, |text, (name, value)| text.replace(&format!("{{env:{name}}}"), value));
+        assert_eq!(expanded.parse::<toml::Table>().unwrap(), text.parse().unwrap());
+    }
+}

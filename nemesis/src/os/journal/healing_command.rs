@@ -1,0 +1,68 @@
+//! The user's commands that heal the faults of a cluster which outlives the run.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::os::{proxy_variables, runner};
+
+/// Timeout of one command.
+const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// A shell command that heals a fault.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[doc(hidden)]
+pub struct HealingCommand {
+    /// What the command does, such as `resume n1`.
+    pub purpose: String,
+    /// The command, with `{env:NAME}` in place of the values of variables.
+    pub script: String,
+    /// Its working directory.
+    pub directory: PathBuf,
+    /// The file that defines it.
+    pub store_file: PathBuf,
+}
+
+/// A function that returns the value of a variable in the commands of a store file.
+pub(super) type FindVariable = fn(&Path, &str) -> Option<String>;
+
+impl HealingCommand {
+    /// Runs the command, and says so.
+    pub(super) fn run(&self, find_variable: FindVariable) -> Result<Vec<String>, String> {
+        let failed = |why: String| format!("cannot {}: {why}", self.purpose);
+        let (script, values) = self.expanded(find_variable).map_err(failed)?;
+        let mut shell = Command::new("/bin/sh");
+        proxy_variables::bypass(shell.args(["-c", &script]).current_dir(&self.directory));
+        runner::run_in_new_group_blocking(&mut shell.into(), TIMEOUT).map_err(|error| {
+            // The command's output may repeat a value.
+            let hide = |text: String, (name, value): &(&str, String)| {
+                text.replace(value, &format!("{{env:{name}}}"))
+            };
+            failed(values.iter().fold(error.to_string(), hide))
+        })?;
+        Ok(vec![format!("ran the command to {}", self.purpose)])
+    }
+
+    /// Returns the script with the values of its variables, and the names and values of those.
+    fn expanded(
+        &self,
+        find_variable: FindVariable,
+    ) -> Result<(String, Vec<(&str, String)>), String> {
+        let mut pieces = self.script.split("{env:");
+        let (mut script, mut values) = (pieces.next().unwrap_or_default().to_owned(), Vec::new());
+        for piece in pieces {
+            let is_name = |name: &str| name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
+            let Some((name, rest)) = piece.split_once('}').filter(|(name, _)| is_name(name)) else {
+                script += &format!("{{env:{piece}");
+                continue;
+            };
+            let value = find_variable(&self.store_file, name).filter(|value| !value.is_empty());
+            let value = value.ok_or_else(|| format!("run `export {name}=...` first"))?;
+            script += &format!("{value}{rest}");
+            values.push((name, value));
+        }
+        Ok((script, values))
+    }
+}

@@ -1,0 +1,79 @@
+//! Records the commands that heal the faults of external nodes, so that `rashomon heal` can run them
+//! if this process is killed.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use rashomon_harness::run::run_dir::RunDir;
+use rashomon_harness::system::redaction::credentials;
+use rashomon_nemesis::{CleanupJournal, HealingCommand, JournalEntry, JournalError, Resource};
+
+/// The journal of one run. Clones share their state.
+#[derive(Clone, Debug)]
+pub(crate) struct HealingJournal(Option<Arc<OpenJournal>>);
+
+#[derive(Debug)]
+struct OpenJournal {
+    /// The entries of the faults that are not healed yet, by the purpose of their commands.
+    entries: Mutex<BTreeMap<String, JournalEntry>>,
+    journal: CleanupJournal,
+    directory: PathBuf,
+    store_file: PathBuf,
+}
+
+impl HealingJournal {
+    /// Returns a journal that records nothing, for nodes that end with the run.
+    pub(crate) fn none() -> Self {
+        HealingJournal(None)
+    }
+
+    /// Creates the journal of `run`, for the commands of `store_file`, which run in `directory`.
+    pub(crate) fn begin(
+        run: &RunDir,
+        directory: &Path,
+        store_file: &Path,
+    ) -> Result<Self, JournalError> {
+        Ok(HealingJournal(Some(Arc::new(OpenJournal {
+            entries: Mutex::default(),
+            journal: CleanupJournal::begin(&run.leases())?,
+            directory: directory.to_owned(),
+            store_file: store_file.to_owned(),
+        }))))
+    }
+
+    /// Records `script`, unless one with this `purpose` is recorded. It is stored with `{env:NAME}` in
+    /// place of the values of variables.
+    pub(crate) fn record(&self, purpose: &str, script: &str) -> Result<(), JournalError> {
+        let Some(open) = self.0.as_ref().filter(|open| !open.entries().contains_key(purpose))
+        else {
+            return Ok(());
+        };
+        let entry = open.journal.record(Resource::Fault(HealingCommand {
+            purpose: purpose.to_owned(),
+            script: credentials::unexpand(script),
+            directory: open.directory.clone(),
+            store_file: open.store_file.clone(),
+        }))?;
+        open.entries().insert(purpose.to_owned(), entry);
+        Ok(())
+    }
+
+    /// Records that the command with this `purpose` has succeeded, or is no longer needed.
+    pub(crate) fn release(&self, purpose: &str) {
+        self.0.iter().for_each(|open| drop(open.entries().remove(purpose)));
+    }
+}
+
+impl OpenJournal {
+    fn entries(&self) -> MutexGuard<'_, BTreeMap<String, JournalEntry>> {
+        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Drop for OpenJournal {
+    /// Leaves the faults that were not healed to `rashomon heal`.
+    fn drop(&mut self) {
+        std::mem::take(&mut *self.entries()).into_values().for_each(JournalEntry::keep);
+    }
+}
