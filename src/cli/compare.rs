@@ -128,6 +128,7 @@ fn common_workload(
         for (store, candidate) in stores.iter().zip(candidates) {
             let workload = plan::workload(&*store.0, name)?;
             candidate.profile.check_workload(workload)?;
+            store.0.permits(workload)?;
             workloads.push(workload);
         }
         match workloads[0] {

@@ -433,6 +433,7 @@ impl Plan {
         let capabilities = Capabilities::of(system, Some(self.nodes))?;
         let profile = &capabilities.profile;
         profile.check_workload(self.workload)?;
+        system.permits(self.workload)?;
         self.check_workload_options(system)?;
         let (lowest, highest) = RATE_RANGE;
         let is_idle = self.rate == 0.0 && self.operations.is_some();

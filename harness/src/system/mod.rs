@@ -241,6 +241,15 @@ pub trait System: Send + Sync {
         Vec::new()
     }
 
+    /// Checks that `workload` may run, given that the [profile](Self::profile) supports it.
+    ///
+    /// # Errors
+    /// Says why it could do harm.
+    #[doc(hidden)]
+    fn permits(&self, _workload: WorkloadName) -> Result<(), Unsuitable> {
+        Ok(())
+    }
+
     /// Returns whether the automatic bug search (`rashomon hunt`) should skip the workload or admin
     /// action with this name, even though it is supported.
     fn is_unsuited_to(&self, _name: &str) -> bool {

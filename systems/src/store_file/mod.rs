@@ -374,13 +374,14 @@ impl System for StoreFileDefinition {
         self.file.admin.keys().cloned().collect()
     }
 
-    /// Excludes the workloads that could change the other data of external nodes, and `delete` if the
-    /// file has no `[delete]` request. A deletion is then sent as a write of `null`, which many stores
-    /// reject.
+    fn permits(&self, workload: WorkloadName) -> Result<(), Unsuitable> {
+        self.file.why_endangers_data(workload).map_or(Ok(()), |why| Err(Unsuitable(why)))
+    }
+
+    /// Excludes the `delete` workload if the file has no `[delete]` request. A deletion is then
+    /// sent as a write of `null`, which many stores reject.
     fn is_unsuited_to(&self, workload: &str) -> bool {
-        let named = WorkloadName::among(&self.workloads, workload);
         workload == "delete" && self.file.deletes_by_writing_null()
-            || named.is_ok_and(|named| self.file.why_endangers_data(named).is_some())
     }
 
     fn variations(&self) -> Vec<Variation> {
@@ -474,9 +475,7 @@ impl System for StoreFileDefinition {
     ) -> BoxFuture<'a, Result<Box<dyn Cluster>, SystemError>> {
         Box::pin(async {
             self.prepare()?;
-            if let Some(why) = self.file.why_endangers_data(plan.workload) {
-                return Err(Unsuitable(why).into());
-            }
+            self.permits(plan.workload)?;
             let journal = match self.file.starts_nodes() {
                 true => HealingJournal::none(),
                 false => HealingJournal::begin(directory, &self.directory, &self.original_path())?,

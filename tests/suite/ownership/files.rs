@@ -146,6 +146,8 @@ fn a_flag_opts_out() {
 fn machine_with_databases() -> Option<Machine> {
     let machine = Machine::new(Namespaces, &[])?;
     machine.write("project/app.db", "precious\n");
+    // The commands get a private copy of the whole repository.
+    machine.write("project/.git/HEAD", "ref: refs/heads/main\n");
     machine.write("project/tests/test.db", "precious\n");
     Some(machine)
 }

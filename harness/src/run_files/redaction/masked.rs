@@ -46,11 +46,9 @@ impl<W: Write> Masked<W> {
             Some(secrets) if !is_finished => secrets.settled_length(recent),
             _ => recent.len(),
         };
-        // Binary data is full of short words.
-        let reach =
-            if self.contents == Contents::Log { Reach::WholeWords } else { Reach::ForeignText };
         let (mut output, mut end) = (Vec::new(), self.held_from);
-        while let Some(found) = secrets.as_ref().and_then(|all| all.find(recent, end, reach))
+        while let Some(found) =
+            secrets.as_ref().and_then(|all| all.find(recent, end, Reach::WholeWords))
             && found.start < settled
         {
             output.extend_from_slice(&recent[end..found.start]);
@@ -100,7 +98,7 @@ mod tests {
             "zq in/a-log too\nzq%20in%2Fa-log, 'zq '\"in/a-log\" zq9k zq9kk azq9k zq in/a-log";
         let as_log = "{env:LONGER}\n{env:LONG}, '{env:LONG}\" {env:SHORT} zq9kk azq9k {env:LONG}";
         let as_data =
-            "***************\n***************, '*************\" zq9k zq9kk azq9k ***********";
+            "***************\n***************, '*************\" **** zq9kk azq9k ***********";
         for size in 1..=text.len() {
             let (mut log, mut data) = (Vec::new(), Vec::new());
             for mut masked in [Masked::log(&mut log), Masked::data(&mut data)] {

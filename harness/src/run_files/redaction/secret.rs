@@ -18,7 +18,7 @@ const BASE64_DIGITS: &[u8; 64] =
 /// Where a value is hidden, from the fewest places to the most.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Reach {
-    /// In the text of other programs, where it is a whole word.
+    /// In the text and data of other programs, where it is a whole word.
     WholeWords,
     /// In the text and data of other programs. Our own words may equal the value by chance.
     ForeignText,

@@ -129,6 +129,12 @@ impl Space {
         let built_in: Vec<_> =
             WorkloadName::all().filter(|it| is_supported(it) && !is_shadowed(it)).collect();
         workloads.extend(built_in);
+        let permit = |workload: &WorkloadName| systems[0].permits(*workload);
+        given.iter().try_for_each(permit)?;
+        if given.is_empty() && workloads.iter().all(|workload| permit(workload).is_err()) {
+            workloads.iter().try_for_each(permit)?;
+        }
+        workloads.retain(|workload| permit(workload).is_ok());
         if workloads.is_empty() && given.is_empty() || targets.is_empty() {
             profile(systems[0], nodes)?.1.workload(None)?;
             return Err(Unsuitable("the store supports no workload".into()));
