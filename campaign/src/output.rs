@@ -91,6 +91,7 @@ impl OutputKind {
     pub fn remove_earlier(self, path: &Path) -> io::Result<()> {
         let is_file = fs::symlink_metadata(path).is_ok_and(|file| file.is_file());
         match (is_file && self.may_replace(path)).then(|| fs::remove_file(path)) {
+            Some(Err(error)) if text_file::is_fixed_in_place(&error) => fs::write(path, ""),
             Some(Err(error)) if error.kind() != io::ErrorKind::NotFound => Err(error),
             _ => Ok(()),
         }

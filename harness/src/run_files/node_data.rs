@@ -35,7 +35,7 @@ enum Origin {
     /// A mount or an image supplied it, or it is a cache.
     Supplied,
     Written,
-    /// It was written, but its name or its original suggests a secret.
+    /// It was written, but its name or its original suggests a secret, or that is private.
     WrittenSecret,
 }
 
@@ -163,9 +163,21 @@ fn copy_within_budget(
 fn origin(data: &Path, path: &Path) -> Origin {
     use rashomon_nemesis::hosts::{ContainerFiles, MountedCopy};
     let (container, stored) = (ContainerFiles::of(data), data.join(path));
+    // A changed copy still has most of its original.
+    let has_private_contents = |(project, original): (&Path, PathBuf)| {
+        original.is_file() && super::inputs::is_private(&original, project)
+    };
     let original = match MountedCopy::at(data, path) {
         Some(copy) if copy.is_unchanged => return Origin::Supplied,
+        Some(copy) if has_private_contents((&copy.original, copy.original.clone())) => {
+            return Origin::WrittenSecret;
+        }
         Some(copy) => copy.original,
+        None if container.is_own_work(&stored)
+            && container.original_in_project(&stored).is_some_and(has_private_contents) =>
+        {
+            return Origin::WrittenSecret;
+        }
         None if !container.contains(&stored) => return Origin::Written,
         // Entry points write key stores and files of passwords into their containers.
         None if container.is_own_work(&stored) => stored,

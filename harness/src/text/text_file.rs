@@ -22,7 +22,8 @@ pub fn is_toml(name: &str) -> bool {
 }
 
 /// Replaces `path` by a rename, so that it is never incomplete, and no link is followed. A device or a
-/// pipe, such as `/dev/stdout`, is written instead.
+/// pipe, such as `/dev/stdout`, is written instead, and so is a file that is mounted singly or is in a
+/// read-only directory.
 ///
 /// # Errors
 /// Fails if the file cannot be written. An earlier one is then unchanged.
@@ -32,13 +33,26 @@ pub fn replace(path: &Path, contents: impl AsRef<[u8]>) -> io::Result<()> {
     {
         return fs::write(path, contents);
     }
-    let mode =
-        earlier.filter(fs::Metadata::is_file).map_or(0o666, |file| file.permissions().mode());
+    let earlier = earlier.filter(fs::Metadata::is_file);
+    let mode = earlier.as_ref().map_or(0o666, |file| file.permissions().mode());
+    match replace_by_rename(path, contents.as_ref(), mode) {
+        Err(error) if earlier.is_some() && is_fixed_in_place(&error) => fs::write(path, contents),
+        result => result,
+    }
+}
+
+/// Returns whether `error` means that a file can be neither removed nor replaced.
+pub fn is_fixed_in_place(error: &io::Error) -> bool {
+    use io::ErrorKind::{PermissionDenied, ReadOnlyFilesystem, ResourceBusy};
+    matches!(error.kind(), PermissionDenied | ReadOnlyFilesystem | ResourceBusy)
+}
+
+fn replace_by_rename(path: &Path, contents: &[u8], mode: u32) -> io::Result<()> {
     let mut temporary = tempfile::Builder::new()
         .make_in(path.parent().unwrap_or(path), |name| {
             File::options().write(true).create_new(true).mode(mode).open(name)
         })?;
-    temporary.as_file_mut().write_all(contents.as_ref())?;
+    temporary.as_file_mut().write_all(contents)?;
     temporary.persist(path).map(drop).map_err(|failure| failure.error)
 }
 

@@ -136,7 +136,7 @@ pub(super) fn run(arguments: &AgainArguments) -> Exit {
     if arguments.no_confine {
         store = match store.without_confinement() {
             Ok(store) => store,
-            Err(error) => return fail(Exit::Usage, &error),
+            Err(error) => return fail(Exit::Usage, &*error),
         };
         stored.plan.store = store.0.name();
     }

@@ -13,8 +13,7 @@ impl RunOptions {
         &self,
         store: SelectedStore,
     ) -> Result<SelectedStore, Failure> {
-        let Some(clocks) = self.plan.clocks.filter(|_| rashomon_systems::is_store_file(&store.1))
-        else {
+        let Some(clocks) = self.plan.clocks.filter(|_| store.is_file()) else {
             return Ok(store);
         };
         let changed = store.with_setting(&format!("clocks={clocks}"))?;

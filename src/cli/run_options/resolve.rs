@@ -12,7 +12,7 @@ use rashomon_systems::builtin::parse_store;
 
 use super::{Expectation, RunOptions};
 use crate::campaign_runner::Failure;
-use crate::cli::shared::system::SelectedStore;
+use crate::cli::shared::system::{NO_CONFINE_NEEDS_FILE, SelectedStore};
 
 /// Maximum number of operations in a simulated run, which keeps them all in memory.
 const SIMULATED_OPERATIONS_MAX: f64 = 10e6;
@@ -56,6 +56,9 @@ impl RunOptions {
                 _ => {}
             }
         }
+        if self.no_confine && !stores.iter().any(SelectedStore::is_file) {
+            return Err(NO_CONFINE_NEEDS_FILE.into());
+        }
         self.check_clocks_apply(&stores)?;
         Ok(stores)
     }
@@ -85,7 +88,7 @@ impl RunOptions {
                 store = changed.map_err(|error| format!("{option}: {error}"))?;
             }
         }
-        if self.no_confine {
+        if self.no_confine && store.is_file() {
             store = store.without_confinement()?;
         }
         let store = self.with_clocks_setting(store)?;

@@ -21,6 +21,9 @@ pub(crate) fn is_inside_sandbox() -> bool {
     env::var_os(INSIDE_SANDBOX_VARIABLE).is_some()
 }
 
+pub(crate) const NO_CONFINE_NEEDS_FILE: &str =
+    "--no-confine applies only to a store file, or to commands that contain their database";
+
 /// The directory in which the command was given, if the process has left it.
 pub(super) static FIRST_DIRECTORY: OnceLock<PathBuf> = OnceLock::new();
 
@@ -76,13 +79,17 @@ impl SelectedStore {
         Ok(self.with_setting(&format!("client='{command}'"))?)
     }
 
-    /// Returns the store with nodes that may change the user's files, if it is a store file. Rashomon
-    /// sets the paths of all other stores.
-    pub(crate) fn without_confinement(self) -> Result<Self, UnknownSystem> {
-        match rashomon_systems::is_store_file(&self.1) {
-            true => self.with_setting("confine=false"),
-            false => Ok(self),
+    /// Whether the store is a store file, or stands for one.
+    pub(crate) fn is_file(&self) -> bool {
+        rashomon_systems::is_store_file(&self.1)
+    }
+
+    /// Returns the store with nodes that may change the user's files.
+    pub(crate) fn without_confinement(&self) -> Result<Self, Box<dyn std::error::Error>> {
+        if !self.is_file() {
+            return Err(NO_CONFINE_NEEDS_FILE.into());
         }
+        Ok(self.with_setting("confine=false")?)
     }
 
     /// Returns the store with `setting` added.

@@ -478,7 +478,7 @@ impl System for StoreFileDefinition {
             self.permits(plan.workload)?;
             let journal = match self.file.starts_nodes() {
                 true => HealingJournal::none(),
-                false => HealingJournal::begin(directory, &self.directory, &self.original_path())?,
+                false => HealingJournal::begin(directory, &self.file, &self.original_path())?,
             };
             let store =
                 StoreFileCluster::new(&self.file, &self.directory, plan, directory, journal)?;
@@ -611,8 +611,11 @@ impl StoreFileDefinition {
     /// a request that is always rejected is a mistake in the store file.
     fn survey(&self, plan: &Plan) -> Result<Survey, Unsuitable> {
         let profile = self.profile(plan.nodes)?;
-        let workloads = WorkloadName::all()
-            .filter(|it| self.file.client.is_some() && profile.check_workload(*it).is_ok());
+        let workloads = WorkloadName::all().filter(|it| {
+            self.file.client.is_some()
+                && profile.check_workload(*it).is_ok()
+                && self.permits(*it).is_ok()
+        });
         Ok(Survey::new(workloads, Duration::from_millis(plan.operation_timeout_ms)))
     }
 

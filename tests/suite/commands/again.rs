@@ -119,6 +119,7 @@ const FLAKY_STORE: [(&str, &str); 3] = [
     (
         "store.toml",
         "start = 'PYTHON bin/node.py {address}'\nversion = 'echo flaky 1.2 at {node}'\n\
+         confine = false\nfiles = ['bin']\n\
          read = { request = 'GET /{key}', nil = ['404'] }\n\
          write = { request = 'PUT /{key}', body = '{value}' }",
     ),

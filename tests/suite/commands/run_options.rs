@@ -64,7 +64,7 @@ fn sample_value(option: &str) -> &'static str {
         "--nemesis-interval" | "--operation-timeout" => "450ms",
         "--schedule" => "'at 1s pause leader for 1s'",
         "--memory-limit" => "4000",
-        "--roam" | "--client-links" => "",
+        "--roam" | "--client-links" | "--no-confine" => "",
         _ => panic!("{option} needs a sample value"),
     }
 }
@@ -144,8 +144,9 @@ fn assert_options_act(command: &str, base: &str, observe: Observe, refused: &str
     let usual = observe(&format!("{command} {base}")).unwrap();
     assert!(observe(&format!("{command} {base}")).unwrap() == usual, "{command} does not repeat");
     // These need another store, or commands.
-    let refused =
-        format!("{refused} --client --clocks --config --binary --commands --model --unavailable");
+    let refused = format!(
+        "{refused} --client --no-confine --clocks --config --binary --commands --model --unavailable"
+    );
     let mut failures = Vec::new();
     for option in run_options() {
         let line = format!("{command} {}", with_option(base, &option, sample_value(&option)));

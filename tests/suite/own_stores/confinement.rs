@@ -157,7 +157,7 @@ fn run_script(
     dir.rashomon(&["init", "store.toml", "store.py"]);
     let file = fs::read_to_string(dir.path().join("store.toml")).unwrap();
     let file = file.replace("python3 store.py", "sh start.sh {node} {data} python3 store.py");
-    dir.write("store.toml", file.replace("confine = true", settings));
+    dir.write("store.toml", format!("{settings}\n{file}"));
     dir.write("start.sh", format!("node=$1 data=$2\n{script}\nshift 2\nexec \"$@\"\n"));
     let schedule = format!("at 0.5s {fault} n2; at 0.6s restart");
     let arguments = ["--schedule", &schedule, "--time-limit", "2s"];
@@ -173,11 +173,12 @@ fn a_confined_node_cannot_change_a_file_by_any_path() {
     let canary = Canary::new();
     std::os::unix::fs::symlink(canary.expand("@/log"), dir.path().join("link")).unwrap();
     let script = canary.expand(
-        "mount -o remount,bind,rw @\n\
+        "exec 3>&2 2>$data/errors; mount -o remount,bind,rw @\n\
          for log in @/log link /proc/1/root@/log /proc/$PPID/root@/log; do\n\
            touch $log/new; echo x | tee -a $log/slow.log; chmod 0 $log; rm $log/bin.index\n\
          done\n\
          echo x | tee -a store.py; rm store.toml\n\
+         exec 2>&3; echo denied: $(grep -c 'Read-only file system' $data/errors)\n\
          echo devices: $(find /dev -type b)\n\
          echo read: $(cat @/log/bin.index)",
     );
@@ -186,12 +187,12 @@ fn a_confined_node_cannot_change_a_file_by_any_path() {
     let users = fs::read_to_string("/proc/self/uid_map").unwrap();
     let has_disks = users.contains("4294967295") && fs::File::open("/dev/loop-control").is_ok();
     let fault = if has_disks && rustix::process::geteuid().is_root() { "unplug" } else { "kill" };
-    let (run, logs) = run_script(&dir, "confine = true", fault, &script);
+    let (run, logs) = run_script(&dir, "", fault, &script);
     canary.assert_unchanged();
     assert!(dir.path().join("store.toml").exists(), "{}", run.full_output());
     assert!(!fs::read_to_string(dir.path().join("store.py")).unwrap().ends_with("\nx\n"));
     for log in logs {
-        assert!(log.contains("Read-only file system") && log.contains("devices:\n"), "{log}");
+        assert!(!log.contains("denied: 0") && log.contains("devices:\n"), "{log}");
         assert!(log.contains(&canary.expand("read: @/log/bin.000001")), "{log}");
     }
 }
@@ -202,7 +203,7 @@ fn private_files_belong_to_one_node_and_survive_its_restart() {
     let canary = Canary::new();
     let name = canary.directory.path().file_name().unwrap().to_str().unwrap();
     let (top, temporary) = (format!("/{name}/a"), format!("/tmp/{name}-"));
-    let settings = format!("confine = true\nprivate_directories = ['@/data', '@/a/b', '{top}']");
+    let settings = format!("private_directories = ['@/data', '@/a/b', '{top}']");
     let prefixes = format!("$data/ ./ /run/ /var/tmp/{name}- {temporary} @/data/ @/a/b/ {top}/");
     let script = format!(
         "echo before: $(ls @/data)\n\
@@ -223,20 +224,13 @@ fn private_files_belong_to_one_node_and_survive_its_restart() {
 }
 
 #[test]
-fn a_store_file_is_not_confined_by_default() {
-    let Some(dir) = TestDir::with(&[Need::Sandbox, Need::Python]) else { return };
-    run_script(&dir, "", "kill", "touch $node");
-    assert!(dir.path().join("n3").exists());
-}
-
-#[test]
 fn invalid_confinement_settings_are_explained() {
     let dir = TestDir::new();
     let read = "[read]\nrequest = 'GET /{key}'\n";
     for (settings, expected) in [
-        (format!("private_directories = ['a']\n{read}"), "needs `confine = true`"),
-        (format!("confine = true\nprivate_directories = ['.']\n{read}"), "plain paths"),
-        (format!("confine = true\nprivate_directories = ['~/a']\n{read}"), "plain paths"),
+        (format!("confine = false\nprivate_directories = ['a']\n{read}"), "that are confined"),
+        (format!("private_directories = ['.']\n{read}"), "plain paths"),
+        (format!("private_directories = ['~/a']\n{read}"), "plain paths"),
         (format!("{read}confine = true"), "move it above the first `[table]`"),
     ] {
         dir.write("store.toml", format!("start = './store'\n{settings}"));

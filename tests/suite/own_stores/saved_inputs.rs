@@ -208,7 +208,11 @@ fn a_script_is_found_wherever_it_is_named_and_whatever_became_of_it() {
         fs::write(root.join(&library), "echo old").unwrap();
         let command = command.replace("ROOT", root.to_str().unwrap());
         let store = root.join("project/store.toml").display().to_string();
-        fs::write(&store, place.replace("SCRIPT", &command)).unwrap();
+        // A script in the project is saved because a command names it.
+        let outside =
+            if script.starts_with("shared") { format!("'../{script}'") } else { String::new() };
+        let files = format!("files = ['../{library}', {outside}]");
+        fs::write(&store, format!("{files}\n{}", place.replace("SCRIPT", &command))).unwrap();
         // The parent of the copy is where the project would be if it had moved with the run.
         let run =
             hand_over(&save_inputs(&store, &root.join("project/runs")), &root.join("a/b/copy"));
@@ -274,7 +278,7 @@ fn listed_files_are_saved_whatever_their_name_or_else_there_is_a_message() {
     for (entries, saved, unsaved) in [
         ("'seed.db'", "seed.db", None),
         ("'./.env'", ".env", None),
-        ("'secrets.sh'", "lib.sh", None),
+        ("'secrets.sh'", "secrets.sh", None),
         ("'sub'", "sub/a.log", None),
         ("'large', 'seed.db'", "seed.db", Some("large")),
         ("'many'", "many/255", Some("many/256")),
@@ -282,9 +286,8 @@ fn listed_files_are_saved_whatever_their_name_or_else_there_is_a_message() {
         let dir = TestDir::new();
         let project = dir.path().canonicalize().unwrap().join("project");
         let many = (0..300).map(|it| format!("many/{it:03}"));
-        let few = ["seed.db", ".env", "secrets.sh", "lib.sh", "sub/a.log", "sub/keyfile"];
+        let few = ["seed.db", ".env", "secrets.sh", "sub/a.log", "sub/keyfile"];
         many.chain(few.map(String::from)).for_each(|it| write_script(&project.join(it), ""));
-        write_script(&project.join("secrets.sh"), ". ./lib.sh");
         write_script(&project.join("large"), &"x".repeat(2 << 20));
         let store = project.join("store.toml").display().to_string();
         fs::write(&store, format!("start = 'true'\nfiles = [{entries}, 'no']")).unwrap();

@@ -7,7 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use super::project::Commit;
 use super::saving::read_without_credentials;
-use super::{INPUTS_DIR, MANIFEST, canonical_directory, path_error, sha256, split_path};
+use super::{
+    INPUTS_DIR, MANIFEST, canonical_directory, path_error, sha256, short_checksum, split_path,
+};
 use crate::run_files::run_dir::is_output_directory;
 
 /// The record of a run's inputs. All paths except [`SavedFile::name`] are absolute.
@@ -51,6 +53,9 @@ pub(super) struct SavedFile {
     pub(super) name: String,
     /// The file name of the copy. A private file has none.
     pub(super) copy: Option<String>,
+    /// The checksum of a private file, without its credentials.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) checksum: Option<String>,
     /// The directory of the original file.
     pub(super) directory: PathBuf,
 }
@@ -181,12 +186,15 @@ impl Manifest {
             .collect()
     }
 
-    /// Returns whether the file at `path` is what the run saved of `file` in `inputs_dir`. Any file may
-    /// be the one of which it saved nothing.
+    /// Returns whether the file at `path` is what `file` was, for the run that has `inputs_dir`.
     pub(super) fn is_unchanged(&self, file: &SavedFile, path: &Path, inputs_dir: &Path) -> bool {
-        let Some(copy) = &file.copy else { return path.is_file() };
-        let read = |path: &Path| read_without_credentials(path, self.runs_in_project).ok();
-        path.is_file() && read(path).is_some_and(|now| Some(now) == read(&inputs_dir.join(copy)))
+        let checksum = |path: &Path| {
+            let bytes =
+                path.is_file().then(|| read_without_credentials(path, self.runs_in_project))?;
+            Some(short_checksum(&bytes.ok()?))
+        };
+        let of_copy = file.copy.as_ref().and_then(|copy| checksum(&inputs_dir.join(copy)));
+        of_copy.or(file.checksum.clone()).is_some_and(|then| Some(then) == checksum(path))
     }
 
     /// Returns the new location of `path` after the project has moved to `project`, along with its

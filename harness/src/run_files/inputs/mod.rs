@@ -46,7 +46,7 @@ pub(crate) use saving::save_inputs;
 #[doc(hidden)]
 pub use saving::{MAX_FILES, files_below, is_installed, save_and_warn};
 #[cfg(target_os = "linux")]
-pub(super) use secrets::looks_secret;
+pub(super) use secrets::{is_private, looks_secret};
 pub(super) use workspace::WORKSPACES_DIR;
 
 const INPUTS_DIR: &str = "inputs";
@@ -132,6 +132,17 @@ impl Inputs {
         let project_files = self.project_files();
         checksums
             .extend(project_files.checksum().map(|checksum| (PROJECT_SOURCE.into(), checksum)));
+        // A script outside the project imports the modules beside it.
+        for script in programs
+            .iter()
+            .filter(|file| !file.path.starts_with(&project) && !is_installed(&file.path))
+        {
+            let beside = script.path.parent().filter(|_| has_source_extension(&script.path));
+            let checksum = beside.and_then(|directory| ProjectFiles::of(directory).checksum());
+            checksums.extend(
+                checksum.map(|checksum| (format!("the source beside {}", script.name()), checksum)),
+            );
+        }
         let has_variables = |file| fs::read_to_string(file).is_ok_and(|text| text.contains("${"));
         // A command such as `cargo run` or `pytest` does not name the code that it runs.
         let names_its_code = programs.iter().any(|file| !file.is_in_path && !file.is_supporting);

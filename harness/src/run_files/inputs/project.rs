@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::checksum::{sha256, short_checksum};
 use crate::run_files::run_dir::is_output_directory;
+use crate::text::text_file;
 
 /// Maximum number of files and directories that are listed. Those nearest the top come first.
 const MAX_ENTRIES: usize = 10_000;
@@ -18,14 +19,30 @@ const MAX_ENTRIES: usize = 10_000;
 const MAX_SOURCE_BYTES: u64 = 1 << 20;
 
 /// The extensions of scripts and other source code.
-const SOURCE_EXTENSIONS: [&str; 28] = [
-    "bash", "c", "cc", "cjs", "clj", "cpp", "cs", "erl", "ex", "exs", "go", "h", "hs", "java",
-    "js", "kt", "lua", "mjs", "mts", "php", "pl", "py", "rb", "rs", "scala", "sh", "ts", "zig",
+const SOURCE_EXTENSIONS: [&str; 35] = [
+    "awk", "bash", "c", "cc", "cjs", "clj", "cpp", "cs", "erl", "ex", "exs", "go", "h", "hpp",
+    "hs", "java", "js", "jsx", "kt", "lua", "mjs", "ml", "mts", "php", "pl", "proto", "py", "rb",
+    "rs", "scala", "sh", "tcl", "ts", "tsx", "zig",
 ];
-/// The extensions of the settings that count as source. TOML and JSON files do not, because users edit
-/// their campaigns and known issues, and save results, between the runs of one store.
-const SETTINGS_EXTENSIONS: [&str; 9] =
-    ["cfg", "cnf", "conf", "hcl", "ini", "properties", "sql", "yaml", "yml"];
+/// The extensions of the settings and lists of packages that count as source.
+const SETTINGS_EXTENSIONS: [&str; 13] = [
+    "cfg",
+    "cnf",
+    "conf",
+    "hcl",
+    "ini",
+    "json",
+    "lock",
+    "mod",
+    "properties",
+    "sql",
+    "toml",
+    "yaml",
+    "yml",
+];
+/// The keys that mark a TOML file as a store file, a campaign, a plan or a list of known issues.
+const OWN_KEYS: [&str; 9] =
+    ["client", "commands", "compose", "image", "issue", "read", "roles", "start", "store"];
 /// The directories of installed packages and of build results.
 const GENERATED_DIRECTORIES: [&str; 5] =
     ["__pycache__", "node_modules", "site-packages", "target", "venv"];
@@ -117,6 +134,21 @@ fn has_extension(path: &Path, extensions: &[&str]) -> bool {
 fn is_source(path: &Path) -> bool {
     (has_source_extension(path) || has_extension(path, &SETTINGS_EXTENSIONS))
         && fs::metadata(path).is_ok_and(|file| file.is_file() && file.len() <= MAX_SOURCE_BYTES)
+        && !is_for_rashomon(path)
+}
+
+/// Returns whether `path` is a file that Rashomon reads or has written. Users edit and save those between
+/// the runs of one store. A file to which this command's output goes is still empty.
+fn is_for_rashomon(path: &Path) -> bool {
+    let text = || text_file::read(path).unwrap_or_default();
+    if has_extension(path, &["toml"]) {
+        let table = text().parse::<toml::Table>().unwrap_or_default();
+        return table.is_empty() || OWN_KEYS.iter().any(|key| table.contains_key(*key));
+    }
+    has_extension(path, &["json"]) && {
+        let text = text();
+        text.is_empty() || text.contains("\"verdict\"")
+    }
 }
 
 fn is_environment_file(name: &str) -> bool {

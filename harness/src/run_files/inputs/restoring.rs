@@ -92,7 +92,7 @@ pub fn restore_with(
             "the project directory was {then} for the original run, and is now {now}"
         ));
     }
-    restored.warnings.extend(restorer.difference_of_source());
+    restored.warnings.extend(restorer.difference_of_source(workspace.is_some()));
     for program in manifest.programs.iter().filter(|it| !it.is_copied || workspace.is_none()) {
         restorer.restore_program(program, workspace.is_some(), &mut restored)?;
     }
@@ -167,7 +167,7 @@ impl Restorer<'_> {
     }
 
     /// Says how the project's source differs from the original run's, and where to get that.
-    fn difference_of_source(&self) -> Option<String> {
+    fn difference_of_source(&self, is_unpacked: bool) -> Option<String> {
         let manifest = &self.saved.manifest;
         let source = manifest.source.as_ref()?;
         let Some(project) = &self.saved.project else {
@@ -177,13 +177,13 @@ impl Restorer<'_> {
                 format!("the run lacks source files that its scripts may need, such as {names}; {remedy}")
             });
         };
-        // A changed script has its own warning.
+        // A changed script has its own warning, unless its saved copy is used.
         let has_changed = |program: &Program| {
             program.is_copied
                 && sha256(&self.locate(program)).ok().as_ref() != Some(&program.sha256)
         };
         let is_same = ProjectFiles::of(project).checksum().as_ref() == Some(&source.checksum);
-        (!is_same && !manifest.programs.iter().any(has_changed)).then(|| {
+        (!is_same && (is_unpacked || !manifest.programs.iter().any(has_changed))).then(|| {
             let commit = manifest
                 .commit
                 .iter()
@@ -258,9 +258,14 @@ impl Restorer<'_> {
             restored.store = store;
             if original.is_file() && !manifest.is_unchanged(file, &original, inputs_dir) {
                 let original = original.display();
-                restored.warnings.push(format!(
-                    "{original} has changed; the copy saved with the original run is used"
-                ));
+                restored.warnings.push(match file.copy {
+                    Some(_) => format!(
+                        "{original} has changed; the copy saved with the original run is used"
+                    ),
+                    None => {
+                        format!("{original} has changed, and the original run saved no copy of it")
+                    }
+                });
             }
         }
         Ok(())

@@ -6,10 +6,10 @@ use std::{fs, io};
 
 use super::manifest::{Manifest, Program, SavedFile, Source};
 use super::project::{Commit, has_source_extension};
-use super::secrets::{is_private, looks_secret};
+use super::secrets::{is_private, is_script, looks_secret};
 use super::{
     FILES_DIR, INPUTS_DIR, Inputs, MANIFEST, RunDir, canonical_directory, find_in_path,
-    original_directory, path_error, sha256, split_path,
+    original_directory, path_error, sha256, short_checksum, split_path,
 };
 use crate::run_files::redaction::credentials::copy_without_credentials;
 use crate::run_files::redaction::is_secret_file;
@@ -70,14 +70,17 @@ pub(crate) fn save_inputs(inputs: &Inputs, directory: &RunDir) -> io::Result<Opt
         {
             copy.insert(0, '_');
         }
-        let contents = contents_to_save(file, inputs);
+        // Only in a store file can a variable stand for a credential.
+        let contents = read_without_credentials(file, inputs.project.is_some());
         let contents = contents.map_err(|error| path_error("copy", file, &error))?;
-        if let Some(bytes) = &contents {
-            fs::write(inputs_dir.join(&copy), bytes)?;
-        }
+        let (copy, checksum) = if is_withheld(file, inputs) {
+            (None, Some(short_checksum(&contents)))
+        } else {
+            fs::write(inputs_dir.join(&copy), contents)?;
+            (Some(copy), None)
+        };
         let directory = original_directory(file).unwrap_or_else(|| split_path(file).0);
-        let (name, copy) = (file.display().to_string(), contents.map(|_| copy));
-        files.push(SavedFile { name, copy, directory });
+        files.push(SavedFile { name: file.display().to_string(), copy, checksum, directory });
     }
     let Selection { programs, contents, over_limit } = Selection::of(inputs);
     let is_recorded = |file: &PathBuf| {
@@ -146,18 +149,14 @@ pub(crate) fn save_inputs(inputs: &Inputs, directory: &RunDir) -> io::Result<Opt
     }))
 }
 
-/// Returns what a run saves of the store file or configuration `file`: nothing if it is private and not
-/// listed, and no credentials.
-pub(super) fn contents_to_save(file: &Path, inputs: &Inputs) -> io::Result<Option<Vec<u8>>> {
+/// Returns whether the store file or configuration `file` is private, and not listed.
+fn is_withheld(file: &Path, inputs: &Inputs) -> bool {
     let is_listed = inputs.listed_files.iter().any(|listed| split_path(listed) == split_path(file));
     // The mode of an earlier copy depends on the umask of whoever made or unpacked it.
-    if is_private(file, &split_path(file).0) && !is_listed && !super::is_saved_copy(file) {
-        return Ok(None);
-    }
-    read_without_credentials(file, inputs.project.is_some()).map(Some)
+    is_private(file, &split_path(file).0) && !is_listed && !super::is_saved_copy(file)
 }
 
-/// Reads `file`. Only in a store file can a variable stand for a credential.
+/// Reads `file`, with variables in place of its credentials if it `is_store_file`.
 pub(super) fn read_without_credentials(file: &Path, is_store_file: bool) -> io::Result<Vec<u8>> {
     if is_store_file && text_file::is_toml(&file.to_string_lossy()) {
         let text = text_file::read(file)?;
@@ -247,19 +246,21 @@ impl Selection {
         let is_foreign =
             role == Role::Named && (!inputs.runs_in_project() || !is_own && is_installed(path));
         let small = read_small(path).filter(|_| !program.is_in_path && !is_foreign);
-        let is_script = small.as_ref().is_some_and(|bytes| {
-            bytes.starts_with(b"#!") || program.is_executable || has_source_extension(path)
-        });
+        let is_script = small.as_ref().is_some_and(|bytes| is_script(path, bytes));
         let is_private = role != Role::Listed && is_private(path, project);
         let seems_secret =
             |bytes: &Vec<u8>| is_private && !is_script || looks_secret(path, project, bytes);
         program.is_secret = is_secret_file(path)
             || role != Role::Listed && small.as_ref().is_some_and(seems_secret);
         // A link may lead out of the project.
-        let is_inside = is_own && path.canonicalize().is_ok_and(|real| real.starts_with(project));
+        let real = path.canonicalize().unwrap_or_default();
+        let is_inside = is_own && real.starts_with(project);
+        // A configuration's project is its directory.
+        let is_beside =
+            |file: &PathBuf| inputs.project.is_none() && real.starts_with(split_path(file).0);
         let is_wanted = match role {
             Role::Listed | Role::InListedDirectory => true,
-            Role::Supporting => is_inside,
+            Role::Supporting => is_inside || inputs.files.iter().any(is_beside),
             Role::Named => is_inside && is_script,
             Role::Mounted => false,
         };

@@ -114,7 +114,7 @@ fn in_withheld_file(path: &Path) -> Vec<Secret> {
 
 /// Returns whether other users cannot read the file at `path`. The modes of `project` and of the
 /// directories above it do not count, as a home directory is often closed.
-pub(super) fn is_private(path: &Path, project: &Path) -> bool {
+pub(crate) fn is_private(path: &Path, project: &Path) -> bool {
     let lacks = |path: &Path, bit| fs::metadata(path).is_ok_and(|found| found.mode() & bit == 0);
     let is_below_project =
         |directory: &&Path| directory.starts_with(project) && *directory != project;
@@ -122,7 +122,7 @@ pub(super) fn is_private(path: &Path, project: &Path) -> bool {
     lacks(path, 0o004) || directories.any(|directory| lacks(directory, 0o001))
 }
 
-fn is_script(path: &Path, bytes: &[u8]) -> bool {
+pub(super) fn is_script(path: &Path, bytes: &[u8]) -> bool {
     bytes.starts_with(b"#!") || has_source_extension(path)
 }
 

@@ -12,7 +12,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use super::recognition::{credentials_in, is_literal, is_secret, passwords_in_options};
+use super::recognition::{credentials_in, credentials_in_command, is_literal, is_secret};
 use super::secret::{MIN_BYTES, MIN_WORD_BYTES};
 use crate::text::text_file;
 
@@ -26,11 +26,9 @@ type Variables = BTreeMap<String, String>;
 
 /// The variables that stand for credentials.
 static WITHHELD: Mutex<Variables> = Mutex::new(Variables::new());
-/// The variables whose values have been inserted into a store file.
-static INSERTED: Mutex<Variables> = Mutex::new(Variables::new());
 
-fn lock(variables: &Mutex<Variables>) -> MutexGuard<'_, Variables> {
-    variables.lock().unwrap_or_else(PoisonError::into_inner)
+fn withheld() -> MutexGuard<'static, Variables> {
+    WITHHELD.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Returns the value of the environment variable `name`, or of the credential that it stands for.
@@ -38,28 +36,7 @@ fn lock(variables: &Mutex<Variables>) -> MutexGuard<'_, Variables> {
 /// # Errors
 /// When there is neither, or the value is not text.
 pub fn variable(name: &str) -> Result<String, VarError> {
-    let value = lock(&WITHHELD).get(name).cloned().map_or_else(|| std::env::var(name), Ok)?;
-    lock(&INSERTED).insert(name.to_owned(), value.clone());
-    Ok(value)
-}
-
-/// Returns `command` with `{env:NAME}` in place of each value that [`variable`] has returned. Unlike
-/// the result of [`redact`](super::redact), it can be expanded again.
-pub fn unexpand(command: &str) -> String {
-    let inserted = lock(&INSERTED);
-    let (mut unexpanded, mut rest) = (String::new(), command);
-    while let Some(first) = rest.chars().next() {
-        let here = inserted
-            .iter()
-            .filter(|(_, value)| value.len() >= MIN_WORD_BYTES && rest.starts_with(*value));
-        let (text, length) = match here.max_by_key(|(_, value)| value.len()) {
-            Some((name, value)) => (format!("{{env:{name}}}"), value.len()),
-            None => (first.to_string(), first.len_utf8()),
-        };
-        unexpanded += &text;
-        rest = &rest[length..];
-    }
-    unexpanded
+    withheld().get(name).cloned().map_or_else(|| std::env::var(name), Ok)
 }
 
 /// Returns the value of the variable `name`, which may stand for a credential of `store_file`.
@@ -95,12 +72,12 @@ pub fn withhold_from_setting(name: &str, value: &str, file: &str) -> String {
     {
         return format!("{{env:{variable}}}");
     }
-    replace_in_string(SETTING_PREFIX, &["settings", name], value, &mut lock(&WITHHELD))
+    replace_in_string(SETTING_PREFIX, &["settings", name], value, &mut withheld())
 }
 
 /// Returns the `text` of a store file without its credentials. Every line keeps its number.
 pub fn withhold_from_file(text: &str) -> String {
-    replace_in_file(text, &mut lock(&WITHHELD))
+    replace_in_file(text, &mut withheld())
 }
 
 /// Like [`withhold_from_file`], for the copy that a run saves. Its variables have the names that they
@@ -194,7 +171,7 @@ fn replace_in_string(
     let stem = prefix.to_owned() + &last_key.replace(|c: char| !c.is_ascii_alphanumeric(), "_");
     let mut found: Vec<&str> = match whole_credential(keys, string) {
         Some(credential) => vec![credential],
-        None => credentials_in(string).chain(passwords_in_options(string)).collect(),
+        None => credentials_in(string).chain(credentials_in_command(string)).collect(),
     };
     let offset = |part: &str| part.as_ptr().addr() - string.as_ptr().addr();
     rashomon_checker::sort::by(&mut found, |credential| offset(credential));
@@ -219,8 +196,9 @@ fn whole_credential<'a>(keys: &[&str], string: &'a str) -> Option<&'a str> {
         [.., "settings" | "env", name] => (name, string),
         _ => return None,
     };
-    // A setting such as `per_key=3` only sounds secret.
-    (is_secret(name, credential) && is_literal(credential) && credential.len() >= MIN_WORD_BYTES)
+    (is_secret(name, credential)
+        && !credential.contains(['{', '}'])
+        && credential.len() >= MIN_WORD_BYTES)
         .then_some(credential)
 }
 
@@ -242,21 +220,23 @@ mod tests {
 
     #[test]
     fn credentials_become_variables_and_the_rest_of_the_file_stays() {
-        let text = r#"start = """db --password zq-1 --token=a \
+        let text = r#"start = """db --password zq-1 --initial-cluster-token=a \
             --secret=$WORD --tls-key=a.key"""
 sql = 'postgres://zq-2:zq-2@{address}' # a comment
 settings = { admin_password = "zq-3", auth = "on", per_key = "3" }
 headers = { Authorization = "Bearer zq-4", Idempotency-Key = "{id}", Accept = "a" }
 read.request = "GET /?key={key}&api_key=zq-5&x=1"
 write.request = "PUT /?api_key=zq-6&token={env:A}"
+init = "API_TOKEN=zq-7 curl -H 'X-Api-Key: zq-8'"
 "#;
-        let expected = r#"start = """db --password {env:@START} --token=a --secret=$WORD --tls-key=a.key\
+        let expected = r#"start = """db --password {env:@START} --initial-cluster-token=a --secret=$WORD --tls-key=a.key\
 """
 sql = 'postgres://zq-2:{env:@SQL}@{address}' # a comment
 settings = { admin_password = "{env:@ADMIN_PASSWORD}", auth = "on", per_key = "3" }
 headers = { Authorization = "Bearer {env:@AUTHORIZATION}", Idempotency-Key = "{id}", Accept = "a" }
 read.request = "GET /?key={key}&api_key={env:@REQUEST}&x=1"
 write.request = "PUT /?api_key={env:@REQUEST_2}&token={env:A}"
+init = "API_TOKEN={env:@INIT} curl -H 'X-Api-Key: {env:@INIT_2}'"
 "#;
         let mut variables = Variables::new();
         let replaced = replace_in_file(text, &mut variables);

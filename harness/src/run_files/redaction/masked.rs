@@ -47,8 +47,7 @@ impl<W: Write> Masked<W> {
             _ => recent.len(),
         };
         let (mut output, mut end) = (Vec::new(), self.held_from);
-        while let Some(found) =
-            secrets.as_ref().and_then(|all| all.find(recent, end, Reach::WholeWords))
+        while let Some(found) = secrets.as_ref().and_then(|all| all.find(recent, end, Reach::Files))
             && found.start < settled
         {
             output.extend_from_slice(&recent[end..found.start]);

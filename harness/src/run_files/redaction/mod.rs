@@ -81,7 +81,7 @@ pub fn register_unless_public(secrets: &[Secret], public: &str) -> Result<(), St
         for form in part.forms() {
             patterns.insert(&form, &label).map_err(|_| too_long(part))?;
         }
-        if part.value.chars().all(char::is_alphabetic) {
+        if part.value.chars().all(|c| c.is_alphabetic() || " -_".contains(c)) {
             words.insert(part.placeholder.clone(), part.value.clone());
         }
     }
@@ -246,9 +246,11 @@ mod tests {
 
     #[test]
     fn an_ordinary_variable_is_hidden_only_in_the_text_of_other_programs() {
-        register_unless_public(&Secret::in_variable("ORDINARY", "zqmemory"), "").unwrap();
-        assert_eq!(redact("out of zqmemory"), "out of {env:ORDINARY}");
-        assert_eq!(redact_output("out of zqmemory"), "out of zqmemory");
-        assert_eq!(reveal_words(b"out of {env:ORDINARY}".to_vec()), b"out of zqmemory");
+        register_unless_public(&Secret::in_variable("ORDINARY", "zq-memory"), "").unwrap();
+        assert_eq!(redact("out of zq-memory"), "out of {env:ORDINARY}");
+        assert_eq!(redact_output("out of zq-memory"), "out of zq-memory");
+        assert_eq!(reveal_words(b"out of {env:ORDINARY}".to_vec()), b"out of zq-memory");
+        register_unless_public(&Secret::in_variable("JOB", "zqexited"), "").unwrap();
+        assert_eq!(redact("n1 zqexited"), "n1 zqexited");
     }
 }

@@ -25,10 +25,13 @@ const SECRET_WORDS: [&str; 8] = ["auth", "cookie", "creds", "key", "pass", "pin"
 const SECRET_QUALIFIERS: [&str; 6] = ["base", "dev", "prod", "production", "staging", "test"];
 /// The shell's variables for directories, whose names only look secret.
 const DIRECTORY_VARIABLES: [&str; 2] = ["PWD", "OLDPWD"];
-/// Values that switch a feature such as `AUTH` on or off.
-const SWITCH_VALUES: [&str; 12] = [
-    "", "disabled", "enabled", "false", "no", "none", "off", "on", "optional", "required", "true",
-    "yes",
+/// Words before `key` that make it a store's key, as in `sort_key`.
+const KINDS_OF_KEY: [&str; 9] =
+    ["cache", "hash", "hot", "idempotency", "partition", "per", "primary", "shard", "sort"];
+/// Values that switch a feature such as `AUTH` on or off, or choose its method.
+const SWITCH_VALUES: [&str; 17] = [
+    "", "basic", "md5", "scram", "tls", "trust", "disabled", "enabled", "false", "no", "none",
+    "off", "on", "optional", "required", "true", "yes",
 ];
 /// The variables that describe the user's terminal, language and account, or how much to log.
 const HARMLESS_VARIABLES: [&str; 10] = [
@@ -50,6 +53,9 @@ pub fn is_secret(name: &str, value: &str) -> bool {
         return false;
     }
     let (before, word) = split_last_word(name);
+    if word == "key" && KINDS_OF_KEY.contains(&&*split_last_word(before).1) {
+        return false;
+    }
     PASSWORD_ENDINGS.iter().chain(&SECRET_ENDINGS).any(|ending| word.ends_with(ending))
         || SECRET_WORDS.contains(&&*word)
         || SECRET_QUALIFIERS.contains(&&*word) && is_secret(before, value)
@@ -114,17 +120,30 @@ pub(crate) fn credentials_in(text: &str) -> impl Iterator<Item = &str> {
     passwords_in_logins(text).chain(in_queries).chain(in_headers).filter(|text| is_literal(text))
 }
 
-/// Returns the passwords that `command` gives to options such as `--password`.
-pub(super) fn passwords_in_options(command: &str) -> impl Iterator<Item = &str> {
+/// Returns the credentials that `command` gives to options such as `--password`, to variables such as
+/// `API_TOKEN`, and to the headers of `curl`.
+pub(super) fn credentials_in_command(command: &str) -> impl Iterator<Item = &str> {
+    const VALUE: &str = r#"([^\s"'`\\;&-][^\s"'`\\;&]*)"#;
     static OPTION: LazyLock<Regex> = LazyLock::new(|| {
-        let pattern = format!(
-            r#"(?i-u)(?:--[\w-]*(?:{0}) +|(?:{0})=)["']?((?u)[^\s"'`\\;&-][^\s"'`\\;&]*)"#,
-            PASSWORD_ENDINGS.join("|")
-        );
+        let pattern = format!(r#"(?:(--[\w-]+) +|([\w-]+)=)["']?{VALUE}"#);
         Regex::new(&pattern).expect("the pattern is valid")
     });
-    let values = OPTION.captures_iter(command).map(|found| found.extract::<1>().1[0]);
-    values.filter(|value| is_literal(value))
+    static HEADER: LazyLock<Regex> = LazyLock::new(|| {
+        let pattern = format!(r#"(?:-H|--header) *["']([\w-]+): *(?:[A-Za-z]+ +)?{VALUE}"#);
+        Regex::new(&pattern).expect("the pattern is valid")
+    });
+    let in_options = OPTION.captures_iter(command).filter_map(|found| {
+        let (_, [name, value]) = found.extract();
+        // Other names, such as `--tls-key`, often take a path. A cluster's token only names it.
+        let name = name.to_ascii_lowercase().replace(['-', '_'], "");
+        let is_token = name.ends_with("token") && !name.ends_with("clustertoken");
+        (is_token || PASSWORD_ENDINGS.iter().any(|ending| name.ends_with(ending))).then_some(value)
+    });
+    let in_headers = HEADER.captures_iter(command).filter_map(|found| {
+        let (_, [name, value]) = found.extract();
+        is_secret(name, value).then_some(value)
+    });
+    in_options.chain(in_headers).filter(|value| is_literal(value) && !is_path(value))
 }
 
 /// Returns whether `value` is spelt out, and is more than a switch. A placeholder or a shell's
@@ -168,7 +187,9 @@ mod tests {
         for name in secret.split(' ') {
             assert!(is_secret(name, "made-up"), "{name}");
         }
-        for name in "PWD OLDPWD BYPASS MONKEY AUTHOR AUTH_METHOD PASSWORD_FILE _1".split(' ') {
+        for name in
+            "SORT_KEY PWD OLDPWD BYPASS MONKEY AUTHOR AUTH_METHOD PASSWORD_FILE _1".split(' ')
+        {
             assert!(!is_secret(name, "made-up"), "{name}");
         }
         assert!(!is_secret("DB_AUTH", "Enabled"));

@@ -11,6 +11,8 @@ use super::recognition::{is_harmless, is_secret, passwords_in};
 pub(super) const MIN_BYTES: usize = 6;
 /// Minimum length of a value that is hidden at all. Every log has many shorter numbers.
 pub(super) const MIN_WORD_BYTES: usize = 3;
+/// Maximum length of a value in lower case that is taken for an English word.
+const MAX_WORD_BYTES: usize = 10;
 
 const BASE64_DIGITS: &[u8; 64] =
     b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
@@ -18,6 +20,8 @@ const BASE64_DIGITS: &[u8; 64] =
 /// Where a value is hidden, from the fewest places to the most.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Reach {
+    /// Only in logs and data. The value is a short word, which our messages may have too.
+    Files,
     /// In the text and data of other programs, where it is a whole word.
     WholeWords,
     /// In the text and data of other programs. Our own words may equal the value by chance.
@@ -78,7 +82,12 @@ impl Secret {
         }
         let mut secrets = Self::passwords_in(value);
         if value.len() >= MIN_BYTES && !is_harmless(name, value) {
-            secrets.push(Secret { reach: Reach::ForeignText, ..secret });
+            let is_word = value.len() <= MAX_WORD_BYTES
+                && value.bytes().all(|byte| byte.is_ascii_lowercase());
+            secrets.push(Secret {
+                reach: if is_word { Reach::Files } else { Reach::ForeignText },
+                ..secret
+            });
         }
         secrets
     }
@@ -106,7 +115,7 @@ impl Secret {
         let parts = [whole].into_iter().chain(lines).map(part);
         let is_long_enough = |part: &Secret| match part.reach {
             Reach::Everywhere => part.value.len() >= MIN_BYTES,
-            Reach::WholeWords | Reach::ForeignText => part.value.len() >= MIN_WORD_BYTES,
+            _ => part.value.len() >= MIN_WORD_BYTES,
         };
         parts.chain(Self::passwords_in(&self.value)).filter(is_long_enough).collect()
     }

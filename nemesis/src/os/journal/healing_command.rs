@@ -19,9 +19,7 @@ pub struct HealingCommand {
     pub purpose: String,
     /// The command, with `{env:NAME}` in place of the values of variables.
     pub script: String,
-    /// Its working directory.
-    pub directory: PathBuf,
-    /// The file that defines it.
+    /// The file that defines it, in whose directory it runs.
     pub store_file: PathBuf,
 }
 
@@ -34,7 +32,9 @@ impl HealingCommand {
         let failed = |why: String| format!("cannot {}: {why}", self.purpose);
         let (script, values) = self.expanded(find_variable).map_err(failed)?;
         let mut shell = Command::new("/bin/sh");
-        proxy_variables::bypass(shell.args(["-c", &script]).current_dir(&self.directory));
+        proxy_variables::bypass(
+            shell.args(["-c", &script]).current_dir(self.store_file.with_file_name(".")),
+        );
         runner::run_in_new_group_blocking(&mut shell.into(), TIMEOUT).map_err(|error| {
             // The command's output may repeat a value.
             let hide = |text: String, (name, value): &(&str, String)| {

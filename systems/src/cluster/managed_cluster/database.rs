@@ -154,6 +154,11 @@ pub(crate) trait Database: DatabaseApi {
         Some(confinement)
     }
 
+    /// Returns a note if confinement may have kept the nodes from sharing a file.
+    fn note_on_shared_files(&self) -> Option<String> {
+        None
+    }
+
     /// Returns the working directory of `node`, if it is confined and the user has chosen its paths. A
     /// write that it is denied is then an error of the setup.
     fn directory_of_confined(&self, _node: Node) -> Option<PathBuf> {

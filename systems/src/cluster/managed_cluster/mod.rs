@@ -324,7 +324,7 @@ impl ManagedCluster {
             let nodes = cluster.faults.injector.nodes();
             let mut causes = hosts.warnings();
             let rule = denials::broken_rule(&error.to_string()).filter(|_| cluster.is_confined);
-            let in_log = || cluster.denied_writes.check().map(|denial| denial.message);
+            let in_log = || cluster.denied_writes.check().map(|(_, denial)| denial.message);
             causes.extend(rule.map(str::to_owned).or_else(in_log));
             // While one node has exited, the others may not have opened all their ports.
             if !matches!(error, SystemError::NotUp { .. }) {
@@ -645,8 +645,10 @@ impl Cluster for ManagedCluster {
                 .report_replica_finding(finding, database.faults_that_may_lose_data());
         }
         let mut findings = self.faults.take_findings();
-        if let Some(denial) = self.denied_writes.check() {
-            findings = vec![denial];
+        if let Some((node, denial)) = self.denied_writes.check() {
+            // The node's own failures may follow from it.
+            findings.retain(|finding| !finding.message.starts_with(&format!("{node} ")));
+            findings.insert(0, denial);
         }
         // A faulty disk can become read-only too.
         if self.is_confined && !self.has_disks {
@@ -774,7 +776,8 @@ impl Cluster for ManagedCluster {
         Box::pin(async {
             self.files.keep();
             self.health.interrupt().await;
-            let figures = self.describe_restarts();
+            let mut figures = self.describe_restarts();
+            figures.extend(self.database.note_on_shared_files());
             if !figures.is_empty() {
                 // An unwritable run directory is reported when the history is written.
                 let _ = Remarks { figures, ..Remarks::default() }.add_to(&self.directory);

@@ -117,9 +117,15 @@ pub(crate) fn read_end(log: &Path, since: u64) -> Vec<u8> {
 /// starts no earlier than `since`, unless `offset` does.
 pub(super) fn around(log: &Path, offset: u64, since: u64) -> (Vec<u8>, usize) {
     let start = offset.saturating_sub(TAIL_BYTES).max(since).min(offset);
-    let text = read(log, start, offset + TAIL_BYTES);
-    let position = text.len().min((offset - start) as usize);
-    (text, position)
+    let before = reveal_words(read(log, start, offset));
+    let position = before.len();
+    ([before, reveal_words(read(log, offset, offset + TAIL_BYTES))].concat(), position)
+}
+
+/// Returns the offset in `text` of the line that has as many lines before it as there are in `lines`.
+pub(super) fn start_of_same_line(text: &[u8], lines: &[u8]) -> usize {
+    let count = lines.iter().filter(|byte| **byte == b'\n').count();
+    text.split_inclusive(|byte| *byte == b'\n').take(count).map(<[u8]>::len).sum()
 }
 
 /// Returns the bytes of a log file from `start` to `end`, or nothing if the file cannot be read.

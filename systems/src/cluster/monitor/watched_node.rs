@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use rashomon_checker::verdict::{Finding, FindingKind};
 use rashomon_harness::facts::mark_during_stop;
+use rashomon_harness::system::redaction::reveal_words;
 use rashomon_nemesis::Node;
 use rustix::process::Signal;
 
@@ -141,12 +142,14 @@ impl WatchedNode {
             findings.push(finding);
         }
         let text_offset = self.cursor.offset() - text.len() as u64;
+        let revealed = reveal_words(text.clone());
         for (index, pattern) in rules.log_patterns.iter().enumerate() {
             if self.matched.contains(&index) {
                 continue;
             }
-            for offset in pattern.find_lines(&text).take(MAX_MATCHES_PER_CHECK) {
-                let offset = text_offset + offset as u64;
+            for offset in pattern.find_lines(&revealed).take(MAX_MATCHES_PER_CHECK) {
+                let offset =
+                    text_offset + log::start_of_same_line(&text, &revealed[..offset]) as u64;
                 let (context, at) = log::around(&self.log, offset, self.start_offset);
                 let line = MatchedLine::at(&context, at, pattern);
                 let judgement = rules.judge_log_line(&line, conditions, &context);

@@ -2,6 +2,7 @@
 //!
 //! The values are registered with [`redaction`], which keeps them out of messages and runs.
 
+use std::collections::BTreeMap;
 use std::env::VarError;
 
 use rashomon_harness::system::redaction::{self, Secret, credentials};
@@ -16,7 +17,16 @@ const PREFIX: &str = "{env:";
 /// Parses the store file `text`, with the variables replaced in every string.
 pub(crate) fn parse(text: &str) -> Result<File, FileError> {
     let mut document = DeTable::parse(text).map_err(|error| FileError::of(&error, text))?;
+    let mut fault_variables = BTreeMap::new();
     visit_strings(document.get_mut(), &mut |keys, offset, string| {
+        if matches!(keys, ["faults" | "custom_faults", ..]) {
+            // `expand` reports a variable that is not set.
+            let _ = expand_with(string, |name, _| {
+                fault_variables
+                    .extend(credentials::variable(name).map(|value| (name.to_owned(), value)));
+                Ok(String::new())
+            });
+        }
         match keys {
             // A setting's variables are replaced where the setting is used.
             _ if !string.contains(PREFIX) || matches!(keys, ["settings" | "vary", ..]) => Ok(()),
@@ -28,8 +38,10 @@ pub(crate) fn parse(text: &str) -> Result<File, FileError> {
         }
         .map_err(|message| FileError::at(offset, text, message))
     })?;
-    serde::Deserialize::deserialize(toml::de::Deserializer::from(document))
-        .map_err(|error| FileError::of(&error, text))
+    let mut file: File = serde::Deserialize::deserialize(toml::de::Deserializer::from(document))
+        .map_err(|error| FileError::of(&error, text))?;
+    file.fault_variables = fault_variables;
+    Ok(file)
 }
 
 /// A function of a string's keys, its byte offset in the file, and the string itself.
@@ -85,7 +97,7 @@ pub(crate) fn expand(string: &str, text: &str) -> Result<String, String> {
 /// Replaces each variable by the `value` for its name and the texts before and after it.
 fn expand_with(
     string: &str,
-    value: impl Fn(&str, (&str, &str)) -> Result<String, String>,
+    mut value: impl FnMut(&str, (&str, &str)) -> Result<String, String>,
 ) -> Result<String, String> {
     let (mut expanded, mut rest) = (String::new(), string);
     while let Some((before, after)) = rest.split_once(PREFIX) {

@@ -6,8 +6,12 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_harness::system::redaction::credentials;
 use rashomon_nemesis::{CleanupJournal, HealingCommand, JournalEntry, JournalError, Resource};
+
+use crate::store_file::format::file::File;
+
+/// Minimum length of a value that is replaced by its variable. A shorter one occurs by chance.
+const MIN_VALUE_BYTES: usize = 3;
 
 /// The journal of one run. Clones share their state.
 #[derive(Clone, Debug)]
@@ -18,7 +22,8 @@ struct OpenJournal {
     /// The entries of the faults that are not healed yet, by the purpose of their commands.
     entries: Mutex<BTreeMap<String, JournalEntry>>,
     journal: CleanupJournal,
-    directory: PathBuf,
+    /// The variables in the commands, with their values.
+    variables: BTreeMap<String, String>,
     store_file: PathBuf,
 }
 
@@ -28,16 +33,16 @@ impl HealingJournal {
         HealingJournal(None)
     }
 
-    /// Creates the journal of `run`, for the commands of `store_file`, which run in `directory`.
+    /// Creates the journal of `run`, for the commands of `file`, whose path is `store_file`.
     pub(crate) fn begin(
         run: &RunDir,
-        directory: &Path,
+        file: &File,
         store_file: &Path,
     ) -> Result<Self, JournalError> {
         Ok(HealingJournal(Some(Arc::new(OpenJournal {
             entries: Mutex::default(),
             journal: CleanupJournal::begin(&run.leases())?,
-            directory: directory.to_owned(),
+            variables: file.fault_variables.clone(),
             store_file: store_file.to_owned(),
         }))))
     }
@@ -51,8 +56,7 @@ impl HealingJournal {
         };
         let entry = open.journal.record(Resource::Fault(HealingCommand {
             purpose: purpose.to_owned(),
-            script: credentials::unexpand(script),
-            directory: open.directory.clone(),
+            script: open.unexpand(script),
             store_file: open.store_file.clone(),
         }))?;
         open.entries().insert(purpose.to_owned(), entry);
@@ -66,6 +70,24 @@ impl HealingJournal {
 }
 
 impl OpenJournal {
+    /// Returns `script` with `{env:NAME}` in place of the values of its variables.
+    fn unexpand(&self, script: &str) -> String {
+        let (mut unexpanded, mut rest) = (String::new(), script);
+        while let Some(first) = rest.chars().next() {
+            let is_here = |(_, value): &(&String, &String)| {
+                value.len() >= MIN_VALUE_BYTES && rest.starts_with(*value)
+            };
+            let (text, length) =
+                match self.variables.iter().filter(is_here).max_by_key(|(_, value)| value.len()) {
+                    Some((name, value)) => (format!("{{env:{name}}}"), value.len()),
+                    None => (first.to_string(), first.len_utf8()),
+                };
+            unexpanded += &text;
+            rest = &rest[length..];
+        }
+        unexpanded
+    }
+
     fn entries(&self) -> MutexGuard<'_, BTreeMap<String, JournalEntry>> {
         self.entries.lock().unwrap_or_else(PoisonError::into_inner)
     }

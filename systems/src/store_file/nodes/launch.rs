@@ -16,7 +16,7 @@ use super::cluster::StoreFileCluster;
 use super::command::SHELL;
 use super::server_command::exec_server;
 use super::topology::NodeDescription;
-use super::{caches, host_names, private_view, steps};
+use super::{caches, host_names, private_view, shared_files, steps};
 use crate::client::api::{Endpoint, Endpoints};
 use crate::cluster::after_restart::AfterRestartStatus;
 use crate::cluster::managed_cluster::{
@@ -451,6 +451,19 @@ impl Database for StoreFileCluster {
 
     fn confinement(&self, endpoint: Endpoint, _: &Launch) -> Option<Confinement> {
         self.launched.lock().get(&endpoint.node)?.confinement.clone()
+    }
+
+    fn note_on_shared_files(&self) -> Option<String> {
+        // Whoever writes `confine = true` knows that the copies are private.
+        let launched = self.file.confine.is_none().then(|| self.launched.lock())?;
+        let copies = launched.iter().filter_map(|(node, launched)| {
+            let confinement = launched.confinement.as_ref()?;
+            let scratch = scratch_directory(&managed_cluster::data_directory(&self.run, *node));
+            confinement
+                .changes_to(&self.directory)
+                .or_else(|| private_view::find(&self.directory, &scratch.join("view")))
+        });
+        shared_files::note(&self.directory, copies)
     }
 
     fn directory_of_confined(&self, node: Node) -> Option<PathBuf> {

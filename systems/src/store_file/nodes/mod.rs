@@ -23,5 +23,7 @@ mod private_view;
 mod project;
 pub(crate) mod request_stats;
 pub(crate) mod server_command;
+#[cfg(target_os = "linux")]
+mod shared_files;
 pub(crate) mod steps;
 pub(crate) mod topology;

@@ -72,18 +72,19 @@ impl OwnKeys {
     ) -> Option<BoxFuture<'static, String>> {
         let keys = std::mem::take(&mut *lock(&self.updated));
         let (file, prefix, count) = (store.file.clone(), self.prefix.clone(), keys.len());
-        let deleting: BoxFuture<'static, Result<(), String>> = if count == 0 {
-            return None;
-        } else if file.sql.is_some() && file.client.is_none() {
-            Box::pin(delete_rows(store, prefix))
-        } else if file.operations.contains_key("delete") {
-            Box::pin(delete_each(client()?, "delete", keys))
-        } else if file.request_table_for("delete").is_some() && file.client.is_none() {
-            // A write of nil is sent as `[delete]`.
-            Box::pin(delete_each(client()?, "write", keys))
-        } else {
-            return None;
-        };
+        let deleting: BoxFuture<'static, Result<(), String>> =
+            if count == 0 || !file.sends_key("delete") {
+                return None;
+            } else if file.sql.is_some() && file.client.is_none() {
+                Box::pin(delete_rows(store, prefix))
+            } else if file.operations.contains_key("delete") {
+                Box::pin(delete_each(client()?, "delete", keys))
+            } else if file.request_table_for("delete").is_some() && file.client.is_none() {
+                // A write of nil is sent as `[delete]`.
+                Box::pin(delete_each(client()?, "write", keys))
+            } else {
+                return None;
+            };
         Some(Box::pin(async move {
             let deleted = tokio::time::timeout(DELETION_TIMEOUT, deleting).await;
             match deleted.unwrap_or_else(|_| Err("that took too long".into())) {
@@ -178,11 +179,14 @@ impl KeyPrefixConnection {
         }
         let in_steps = operation.steps().into_iter().map(|step| step.key);
         let keys: Vec<Value> = operation.key.clone().into_iter().chain(in_steps).collect();
-        let is_generated = self.workload.custom().is_some();
-        if is_generated
-            && self.file.has_foreign_data()
-            && (keys.is_empty() || !self.file.sends_key(&operation.f))
-        {
+        let is_deletion = &*operation.f == "write" && operation.value.is_nil();
+        let sends_key =
+            self.file.sends_key(&operation.f) && (!is_deletion || self.file.sends_key("delete"));
+        // A consumer's `assign` and `poll` change nothing.
+        let is_harmless = self.workload.custom().is_none()
+            && keys.is_empty()
+            && !KEYLESS_FUNCTIONS.contains(&&*operation.f);
+        if self.file.has_foreign_data() && !is_harmless && (keys.is_empty() || !sends_key) {
             let why = keyless_update_error(self.workload, &operation.f);
             return Err(lock(&self.keys.refusal).insert(why).clone());
         }

@@ -40,6 +40,12 @@ pub(super) fn create(directory: &Path, root: &Path) -> io::Result<PathBuf> {
     Ok(view)
 }
 
+/// Returns the view of `directory` below `root`, if that exists.
+pub(super) fn find(directory: &Path, root: &Path) -> Option<PathBuf> {
+    let view = root.join(directory.canonicalize().ok()?.strip_prefix("/").ok()?);
+    view.is_dir().then_some(view)
+}
+
 fn entries(directory: &Path) -> io::Result<Vec<PathBuf>> {
     let mut paths: Vec<PathBuf> =
         fs::read_dir(directory)?.flatten().map(|entry| entry.path()).collect();

@@ -221,6 +221,12 @@ impl ContainerFiles {
             && !self.is_as_in_image(stored)
     }
 
+    /// Returns the project, and the path there of the file whose changed copy is `stored`.
+    pub fn original_in_project(&self, stored: &Path) -> Option<(&Path, PathBuf)> {
+        let inside = stored.strip_prefix(&self.changes).ok().filter(|_| self.is_project())?;
+        Some((&self.mount_point, self.mount_point.join(inside)))
+    }
+
     /// Returns where the file that the container sees at `path` is stored, once it has been written.
     pub(crate) fn stored_path(&self, path: &Path) -> PathBuf {
         let inside = path.strip_prefix(&self.mount_point).or(path.strip_prefix("/"));

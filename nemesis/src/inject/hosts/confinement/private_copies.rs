@@ -19,6 +19,24 @@ impl Confinement {
         self.copied.insert(resolve_path(directory));
     }
 
+    /// Returns the directory that has the node's changes to `directory`, if it has made any.
+    #[doc(hidden)]
+    pub fn changes_to(&self, directory: &Path) -> Option<PathBuf> {
+        let directory = resolve_path(directory);
+        let below = |copied: &PathBuf| {
+            Some(
+                self.storage_of_copy(copied)
+                    .join("changes")
+                    .join(directory.strip_prefix(copied).ok()?),
+            )
+        };
+        self.copied.iter().filter_map(below).find(|changes| changes.is_dir())
+    }
+
+    fn storage_of_copy(&self, directory: &Path) -> PathBuf {
+        self.scratch.join("copies").join(backing_directory_name(directory))
+    }
+
     /// Mounts the private copies, and returns the directories for which that was possible. `machine`
     /// lists the mount points.
     pub(super) fn mount_private_copies(&self, machine: &[PathBuf]) -> io::Result<Vec<&Path>> {
@@ -38,7 +56,7 @@ impl Confinement {
             let own =
                 own.map(|path| Ok((path, File::open(path).map_err(error_context("open", path))?)));
             let own: Vec<(&PathBuf, File)> = own.collect::<io::Result<_>>()?;
-            let storage = self.scratch.join("copies").join(backing_directory_name(directory));
+            let storage = self.storage_of_copy(directory);
             let (changes, work) = (storage.join("changes"), storage.join("work"));
             create_directory(&changes).and_then(|()| create_directory(&work))?;
             if mounts::mount_overlay(&[directory], &changes, &work, directory).is_ok() {

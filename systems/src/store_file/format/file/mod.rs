@@ -188,6 +188,9 @@ pub(crate) struct File {
     /// The commands that inject faults into external nodes.
     #[serde(default)]
     pub(crate) faults: FaultCommands,
+    /// The environment variables that were inserted into the commands of faults, with their values.
+    #[serde(skip)]
+    pub(crate) fault_variables: BTreeMap<String, String>,
     /// The port on which started nodes serve clients. Default: 8080. If it differs between nodes, as in
     /// `"900{number}"` or `[9000, 9001, 9002]`, they share `localhost`.
     #[serde(default)]
