@@ -20,18 +20,17 @@ fn run(dir: &TestDir, seed: &str, more: &[&str]) {
 struct Server(Child);
 
 impl Server {
-    /// Starts the server on a free port, and returns that port once it listens.
-    fn start(dir: &TestDir) -> (Server, u16) {
+    /// Starts the server on a free port, and returns that port and its token once it listens.
+    fn start(dir: &TestDir) -> (Server, u16, String) {
         let mut command = Command::new(env!("CARGO_BIN_EXE_rashomon"));
         command.args(["serve", "--port=0"]).current_dir(dir.path()).stderr(Stdio::piped());
         let (mut server, mut line) =
             (Server(command.spawn().expect("the binary starts")), String::new());
         let stderr = server.0.stderr.as_mut().expect("the stream is piped");
         BufReader::new(stderr).read_line(&mut line).expect("a line");
-        let port = line
-            .split_once("127.0.0.1:")
-            .and_then(|(_, rest)| rest.split(' ').next()?.parse().ok());
-        (server, port.expect(&line))
+        let mut parts = line.split_once("127.0.0.1:").expect(&line).1.split('/');
+        let port = parts.next().and_then(|port| port.parse().ok()).expect(&line);
+        (server, port, parts.next().expect(&line).to_owned())
     }
 }
 
@@ -83,18 +82,20 @@ fn runs_are_listed_served_and_pruned() {
     assert_eq!(single.len(), 1, "{}", all.full_output());
     let name = single[0]["run"].as_str().expect("a name").to_owned();
 
-    let (server, port) = Server::start(&dir);
+    let (server, port, token) = Server::start(&dir);
+    assert!(get(port, "127.0.0.1", "/").contains("403 Forbidden"));
+    let get = |port, host, path: &str| get(port, host, &format!("/{token}{path}"));
     let page = get(port, "127.0.0.1", "/");
     assert!(page.contains("200 OK") && page.contains(&name), "{page}");
     let report = get(port, "localhost", &format!("/{name}/report.html"));
     assert!(report.contains("text/html") && report.contains("VALID"), "{report}");
     assert!(report.contains("content-security-policy: sandbox allow-scripts; default-src 'none'"));
     let redirect = get(port, "127.0.0.1", &format!("//{name}"));
-    assert!(redirect.contains(&format!("location: /{name}/")), "{redirect}");
+    assert!(redirect.contains(&format!("location: ./{name}/")), "{redirect}");
     assert!(get(port, "evil.example", "/").contains("403 Forbidden"));
     assert!(get(port, "127.0.0.1", "/../Cargo.toml").contains("404 Not Found"));
     // The server subscribes the request to updates before it sends the headers.
-    let mut updates = request(port, "127.0.0.1", "/-/news");
+    let mut updates = request(port, "127.0.0.1", &format!("/{token}/-/news"));
     assert!(read_until(&mut updates, "\r\n\r\n").contains("text/event-stream"));
     run(&dir, "5", &["--store=single", "--nemesis=kill"]);
     assert!(read_until(&mut updates, "\"seed\":5,").contains("\"seed\":5,"));

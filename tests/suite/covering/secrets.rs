@@ -164,7 +164,7 @@ pub(super) fn problems(execution: &Execution, project: &Path) -> Vec<String> {
             problems.push(format!("the history of {} has one", run.directory.display()));
         }
         let log = fs::read_to_string(run.directory.join("nodes/n1/log")).unwrap_or_default();
-        if log.contains("reference store: starting") && !log.contains("store: sees ******") {
+        if log.contains("reference store: starting") && !log.contains("store: sees {") {
             problems.push(format!("n1 logged no hidden secret in {}", run.directory.display()));
         }
     }
@@ -190,12 +190,12 @@ fn a_run_saves_only_written_and_needed_files_and_names_those_that_it_withholds()
     let results = fs::read_to_string(run.join("results.json")).unwrap();
     assert!(results.contains("secrets were not copied: .env, copied, keystore"), "{results}");
     let inputs = file_names(&run.join("inputs/files"));
-    assert_eq!(inputs, ["compose.yaml", "index.json", "listed.txt", "main.sh", "more.sh", "named"]);
+    assert_eq!(inputs, ["compose.yaml", "index.json", "listed.txt", "main.sh"]);
     let manifest = fs::read_to_string(run.join("inputs/manifest.json")).unwrap();
     assert!(manifest.contains("single/other"), "{manifest}");
     let log = fs::read_to_string(run.join("nodes/n1/log")).unwrap();
     // The pattern is printed as it is, because the node sees no run.
-    assert!(log.contains("sees db://app:*********@db") && log.contains("runs/*/"), "{log}");
+    assert!(log.contains("sees db://app:{password}@db") && log.contains("runs/*/"), "{log}");
 }
 
 #[test]
@@ -224,19 +224,24 @@ fn an_error_in_a_compose_file_quotes_no_secret() {
 }
 
 #[test]
-fn a_resumed_campaign_hides_the_secrets_that_its_killed_run_left() {
+fn a_killed_campaign_leaves_no_secret() {
     let Some(programs) = Programs::shared() else { return };
     let (dir, home) = (create_project(&programs), programs.directory.sibling());
     let out = dir.path().join("out");
     let arguments = format!("campaign {OPTIONS} --seeds 1..1 --out out --junit out/junit.xml");
     let running = dir.spawn(&mut command(&programs, &home, &arguments));
     let deadline = Instant::now() + Duration::from_secs(60);
-    while leaks(&out).is_empty() && Instant::now() < deadline {
+    let has_logged = || {
+        let has_line =
+            |file: &PathBuf| fs::read_to_string(file).is_ok_and(|text| text.contains("sees db://"));
+        files_below(&out).iter().any(has_line)
+    };
+    while !has_logged() && Instant::now() < deadline {
         std::thread::sleep(Duration::from_millis(50));
     }
     running.signal("KILL");
     let killed = running.finish().full_output();
-    assert!(!leaks(&out).is_empty() && !killed.contains(MARK), "{killed}");
+    assert!(has_logged() && leaks(&out).is_empty() && !killed.contains(MARK), "{killed}");
 
     dir.write("fails", "");
     let output = dir.spawn(&mut command(&programs, &home, &arguments)).finish();

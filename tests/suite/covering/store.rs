@@ -201,10 +201,10 @@ fn with_tls(cell: &Cell, prefix: &str, command: &str) -> String {
 /// Returns the part of a store file that makes Rashomon start the nodes.
 fn started_nodes(cell: &Cell) -> String {
     let (directory, confinement) = match cell.get("data") {
-        "unconfined" => ("{data}", ""),
-        "confined" => ("{data}", "confine = true"),
-        "private-directory" => ("state", "confine = true\nprivate_directories = ['state']"),
-        _ => ("state", "confine = true"),
+        "unconfined" => ("{data}", "confine = false"),
+        "confined" => ("{data}", ""),
+        "private-directory" => ("state", "private_directories = ['state']"),
+        _ => ("state", ""),
     };
     let switches = cell.settings(|it| it.is_switch).join(" ");
     let tls = if cell.get("tls") == "yes" { "tls.issue = true" } else { "" };

@@ -199,13 +199,13 @@ fn a_confined_node_changes_no_file() {
     assert_eq!(std::fs::read_to_string(kept).unwrap(), "original");
     assert!(!dir.path().join("new").exists());
     let refused = run(&dir, &format!("DENY=landlock {LOOPBACK}"), SHORT_RUN);
-    assert_shows(&refused, 4, &["s.toml:2: `confine = true` needs", "remove that line"]);
+    assert_shows(&refused, 4, &["s.toml:2: confining its nodes needs", "`confine = false`"]);
 }
 
 #[test]
 fn a_node_can_move_its_files_between_directories() {
     let changes = "mkdir {data}/a; touch {data}/a/f; ln {data}/a/f {data}/f || exit;";
-    for settings in ["", "confine = true"] {
+    for settings in ["", "confine = false"] {
         let Some(dir) = store(changes, "tcp", "", settings) else { return };
         assert_shows(&run(&dir, LOOPBACK, SHORT_RUN), 0, &[]);
     }
@@ -256,7 +256,7 @@ fn a_failed_start_names_the_limit_behind_it() {
     let listens = format!(r#"python3 -c "import socket; socket.create_server((str(), {port}))""#);
     for (command, cause) in [
         (&*listens, "another program listens"),
-        ("touch /var/tmp/rashomon-denied", "can write only to"),
+        ("touch /var/tmp/rashomon-denied", "a confined node cannot write there"),
     ] {
         let Some(dir) = store(&format!("{command} || exit;"), "tcp", "", "confine = true") else {
             return;

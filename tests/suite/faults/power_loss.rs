@@ -109,9 +109,11 @@ fn a_real_power_loss_names_the_files_that_it_misses() {
 fn every_kind_of_power_loss_observes_where_the_data_is() {
     let private = "confine = true\nprivate_directories = ['state']";
     for disk in [Disk::Simulated, Disk::Real] {
-        for (directory, settings) in
-            [("./state", ""), ("./state", "confine = true"), ("/tmp/state", "confine = true")]
-        {
+        for (directory, settings) in [
+            ("./state", "confine = false"),
+            ("./state", "confine = true"),
+            ("/tmp/state", "confine = true"),
+        ] {
             assert_data_elsewhere_is_unknown(disk, directory, settings);
             assert_data_beside_a_covered_log_is_named(disk, directory, settings);
         }

@@ -197,11 +197,13 @@ fn serve_listens_on_loopback_and_rejects_other_host_names() {
         let mut line = String::new();
         let _ = BufReader::new(server.stderr.take().unwrap()).read_line(&mut line);
         let address = line.split_whitespace().find_map(|word| word.strip_prefix("http://"));
-        let address = address.and_then(|it| it.parse::<std::net::SocketAddr>().ok());
+        let (address, token) = address.and_then(|url| url.split_once('/')).unwrap_or_default();
+        let address = address.parse::<std::net::SocketAddr>().ok();
         let status = |host: &str| {
             let mut stream =
                 TcpStream::connect(address.filter(|it| it.ip().is_loopback())?).ok()?;
-            write!(stream, "GET / HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n").ok()?;
+            write!(stream, "GET /{token} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n")
+                .ok()?;
             let mut response = String::new();
             stream.read_to_string(&mut response).ok()?;
             response.split(' ').nth(1)?.parse::<u16>().ok()
