@@ -6,7 +6,7 @@ use crate::support::CommandOutput;
 /// Restarts a node that then behaves as `mode` says, in the environment `script`.
 fn recover(mode: &str, script: &str, timeout: &str) -> Option<CommandOutput> {
     let dir = directory(&[])?;
-    write_store(&dir, "s", mode, &HTTP.replace("confine = true", ""));
+    write_store(&dir, "s", mode, &format!("\nconfine = false{HTTP}"));
     let options = "--nodes 2 --time-limit 2s --rate 50 --schedule 'at 1s kill n2'";
     Some(run(&dir, script, &format!("test --store s.toml {options} --recovery-timeout {timeout}")))
 }
@@ -34,7 +34,7 @@ fn a_store_that_hangs_or_spins_has_not_recovered() {
 fn nodes_that_always_fill_the_machine_leave_a_missed_deadline_undecided() {
     let _cpus = CPUS.lock();
     let Some(dir) = directory(&[]) else { return };
-    write_store(&dir, "s", "starved", &HTTP.replace("confine = true", ""));
+    write_store(&dir, "s", "starved", &format!("\nconfine = false{HTTP}"));
     let arguments = "test --store s.toml --nodes 2 --time-limit 4s --rate 20 \
                      --schedule 'at 3s kill n2' --recovery-timeout 2s";
     let run = run(&dir, r#""$@""#, arguments);

@@ -95,11 +95,12 @@ fn the_exit_after_a_denied_write_is_no_violation() {
     for (network, port, host) in [(LOOPBACK, PORTS, "127.0.0.1"), (NAMESPACES, "18481", "0.0.0.0")]
     {
         let Some(dir) = store(host, port, "escapes") else { return };
-        std::fs::create_dir(dir.path().join("directory")).unwrap();
-        dir.write("directory/too-large-to-copy", "x".repeat(3 << 20));
+        // It is outside the project and the temporary directories, of which a node has its own.
+        let outside = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+        std::os::unix::fs::symlink(outside.path(), dir.path().join("directory")).unwrap();
         let run = run(&dir, network, &format!("{SHORT_RUN} --nodes 1 --recovery-timeout 1s"));
-        assert_shows(&run, 4, &["can write only to"]);
-        assert!(!dir.path().join("directory/file").exists());
+        assert_shows(&run, 4, &["a confined node cannot write there"]);
+        assert!(!outside.path().join("file").exists());
     }
 }
 

@@ -115,7 +115,8 @@ fn a_cut_that_traffic_can_bypass_does_not_count() {
     for (transport, channel) in
         [("bound-udp", "a UDP socket that is bound and then connected"), ("unix", "a Unix socket")]
     {
-        let Some(dir) = store("", transport, "", "") else { return };
+        // The Unix sockets are in the project.
+        let Some(dir) = store("", transport, "", "confine = false") else { return };
         assert_shows(
             &cut(&dir, LOOPBACK, "n1 | n2"),
             3,

@@ -98,7 +98,6 @@ const LIMIT_MESSAGES: [&str; 2] = ["(`ulimit -n` is 48)", "file descriptor limit
 static CPUS: Mutex<()> = Mutex::new(());
 
 const HTTP: &str = r#"
-confine = true
 read = { request = "GET /{key}", nil = ["200 = null"] }
 write = { request = "PUT /{key}", body = "{value}" }
 "#;
@@ -191,7 +190,7 @@ fn the_sandbox_shows_a_project_under_run_but_no_sockets_beside_it() {
         let start = format!(
             "start = '{checks} && {may_write} touch ../neighbour && python3 node.py {{address}} {{nodes}} {{data}}'"
         );
-        dir.write("s.toml", start + &HTTP.replace("true", &confine.to_string()));
+        dir.write("s.toml", format!("{start}\nconfine = {confine}{HTTP}"));
         let arguments = "test --store s.toml --nodes 1 --nemesis none --time-limit 1s --rate 50";
         let run = run(&dir, &format!(r#"private_run '{set_up}' "$@""#), arguments);
         assert_eq!(run.code(), Some(0), "{}", run.full_output());

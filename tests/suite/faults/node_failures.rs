@@ -43,6 +43,10 @@ print("panic: commit > last_index", flush=True)
 os._exit(134)
 "#;
 
+/// The store file of [`STORE`], whose nodes and client signal to each other through files.
+const STORE_FILE: &str = "start = 'python3 store.py {node} {address}'\nconfine = false\n\
+                          client = 'python3 store.py client'\n";
+
 fn events(dir: &TestDir) -> Vec<Value> {
     let history = fs::read_to_string(dir.latest_run().join("history.jsonl")).expect("a history");
     history.lines().map(|line| serde_json::from_str(line).expect(line)).collect()
@@ -68,8 +72,7 @@ fn test(dir: &TestDir, store: &str, nodes: &str, schedule: &str) -> CommandOutpu
 fn test_crashing_store(lines: &str, schedule: &str) -> Option<(Vec<Value>, CommandOutput)> {
     let dir = TestDir::with(&[Need::Sandbox, Need::Python])?;
     dir.write("store.py", STORE);
-    let file = "start = 'python3 store.py {node} {address}'\nclient = 'python3 store.py client'\n";
-    dir.write("store.toml", format!("{file}{lines}"));
+    dir.write("store.toml", format!("{STORE_FILE}{lines}"));
     let run = test(&dir, "store.toml", "2", schedule);
     Some((findings(&dir), run))
 }
@@ -96,10 +99,7 @@ fn test_changed_store(old: &str, new: &str, nodes: &str) -> Option<CommandOutput
     let dir = TestDir::with(&[Need::Sandbox, Need::Python])?;
     assert!(STORE.contains(old));
     dir.write("store.py", STORE.replace(old, new));
-    dir.write(
-        "store.toml",
-        "start = 'python3 store.py {node} {address}'\nclient = 'python3 store.py client'\n",
-    );
+    dir.write("store.toml", STORE_FILE);
     Some(test(&dir, "store.toml", nodes, "at 3s pause n1"))
 }
 
@@ -177,7 +177,8 @@ fn test_set_store(defect: &str, tables: &str, arguments: &[&str]) -> Option<Comm
     dir.write(
         "store.toml",
         format!(
-            "start = 'python3 store.py {{node}} {{address}} {defect}'\nguarantees = 'no-lost-writes'\n\
+            "start = 'python3 store.py {{node}} {{address}} {defect}'\nconfine = false\n\
+             guarantees = 'no-lost-writes'\n\
              [read]\nrequest = 'GET /{{key}}'\n[add]\nrequest = 'POST /{{key}}'\nbody = '{{value}}'\n{tables}"
         ),
     );
@@ -324,10 +325,7 @@ fn a_signal_reaches_the_run_in_the_sandbox_and_is_not_a_crash() {
     for (signal, code) in [("TERM", 143), ("INT", 130)] {
         let Some(dir) = TestDir::with(&[Need::Sandbox, Need::Python]) else { return };
         dir.write("store.py", STORE);
-        dir.write(
-            "store.toml",
-            "start = 'python3 store.py {node} {address}'\nclient = 'python3 store.py client'",
-        );
+        dir.write("store.toml", STORE_FILE);
         let words = "test --store store.toml --nodes 1 --concurrency 1 --rate 20 --nemesis none --time-limit 10m";
         let (running, started) = (dir.start(&words.split(' ').collect::<Vec<_>>()), Instant::now());
         while !dir.path().join("begun").exists() && started.elapsed() < Duration::from_secs(90) {

@@ -17,6 +17,7 @@ fn assert_rotation(bug: &str, lead: &str, options: &[&str], code: i32, asked: &s
     let store = format!(
         r#"
 start = "{python} -I -S forwarding.py {{address}} {{number}} {bug}"
+confine = false
 read.request = "GET /{{key}}"
 add = {{ request = "POST /{{key}}", body = "{{value}}" }}
 leader = {{ request = "GET /status", is = "= yes" }}

@@ -115,6 +115,16 @@ fn without_namespaces_a_cache_is_unchanged() {
 }
 
 #[test]
+fn a_violation_names_a_file_that_the_nodes_may_be_meant_to_share() {
+    let Some(machine) = Machine::new(Namespaces, &[]) else { return };
+    machine.write_store("project/store.toml", "python3 node.py {address} .", "");
+    let options = "--nodes 2 --nemesis none --rate 50 --until-violation --time-limit 1m";
+    let run = machine.run("cd project", &format!("test --store store.toml {options}"));
+    assert_exits(&run, &[1]);
+    assert_mentions(&run, &["each node changed its own copy of", "confine = false"]);
+}
+
+#[test]
 fn a_machine_that_cannot_confine_stops_before_it_starts_a_node() {
     let Some(machine) = machine_that_changes(Place::Project, Loopback, "") else { return };
     let project = Snapshot::of(&machine.path("project"));

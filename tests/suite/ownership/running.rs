@@ -245,6 +245,16 @@ fn a_valid_run_deletes_its_keys_and_no_others() {
 }
 
 #[test]
+fn a_deletion_without_a_key_is_never_sent() {
+    let fields = format!(r#"{REQUESTS}delete = {{ request = "DELETE /everything" }}"#);
+    let Some(cluster) = Cluster::start(&fields) else { return };
+    let run = cluster.run(&format!("test {PLAN} --nemesis none --time-limit 1s"));
+    assert_exits(&run, &[0, 2]);
+    let updates = &cluster.data().updates;
+    assert!(updates.iter().all(|(method, _)| method == "PUT"), "{updates:?}");
+}
+
+#[test]
 fn sighup_heals_a_fault_as_sigterm_does() {
     for command in ["test", "campaign --out out"] {
         let [terminated, hung_up] = ["TERM", "HUP"].map(|signal| {

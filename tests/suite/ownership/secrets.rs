@@ -328,6 +328,49 @@ fn a_resumed_campaign_notices_a_changed_module_outside_git() {
     assert_campaign_notices_a_changed_module(false);
 }
 
+#[test]
+fn a_resumed_campaign_notices_a_changed_settings_file() {
+    let import = "import json, os\nos.environ.update(json.load(open('config.json')))";
+    let Some(machine) = machine_with_module(Loopback, import) else { return };
+    for (settings, code) in [("{}", 0), (r#"{"MODE": "wrong"}"#, 1)] {
+        machine.write("project/config.json", settings);
+        let campaign = machine.run("cd project", &format!("campaign {} --out out", short_run()));
+        assert_exits(&campaign, &[code]);
+    }
+}
+
+#[test]
+fn a_private_store_file_is_not_copied_and_its_run_is_repeated() {
+    let Some(machine) = Machine::new(Loopback, &[]) else { return };
+    machine.write_store("project/store.toml", NODE, &format!("# {PRIVATE_FILE}"));
+    machine.set_mode("project/store.toml", 0o600);
+    let run = machine.run("cd project", &format!("test {} --out ../out", short_run()));
+    assert_exits(&run, &[0]);
+    assert_no_marker(&machine, &run);
+    assert_exits(&machine.run("cd project", "again ../out/latest --out ../out"), &[0]);
+}
+
+#[test]
+fn a_private_file_that_a_command_changes_is_not_saved_as_its_data() {
+    let Some(machine) = Machine::new(Namespaces, &[]) else { return };
+    machine.write("project/app.db", PRIVATE_FILE);
+    machine.set_mode("project/app.db", 0o600);
+    let command = "echo row >>app.db; [ $(wc -l <app.db) -lt 3 ]";
+    let options = "--nemesis none --time-limit 2s --rate 5 --seed 1 --out ../out";
+    let run = machine.run("cd project", &format!("test {options} -- '{command}'"));
+    assert_exits(&run, &[1]);
+    assert_no_marker(&machine, &run);
+}
+
+#[test]
+fn a_log_pattern_matches_a_word_that_the_saved_log_hides() {
+    let Some(machine) = Machine::new(Loopback, &[]) else { return };
+    let start = format!("(sleep 1; echo data is inconsistent) & {NODE}");
+    machine.write_store("project/store.toml", &start, "log_patterns = ['is inconsistent']");
+    let arguments = format!("test --store store.toml {ONE_NODE} --until-violation --time-limit 10s");
+    assert_exits(&machine.run("cd project; export STATE=inconsistent", &arguments), &[1]);
+}
+
 /// Returns the whole response to a `GET` of `path` from the server at `address`.
 fn get(address: &str, path: &str) -> std::io::Result<String> {
     let mut stream = TcpStream::connect(address)?;
