@@ -26,7 +26,8 @@ pub fn is_toml(name: &str) -> bool {
 /// read-only directory.
 ///
 /// # Errors
-/// Fails if the file cannot be written. An earlier one is then unchanged.
+/// Fails if the file cannot be written. An earlier one is then unchanged, unless it was written in
+/// place.
 pub fn replace(path: &Path, contents: impl AsRef<[u8]>) -> io::Result<()> {
     let earlier = fs::symlink_metadata(path).ok();
     if is_stream(path) || earlier.as_ref().is_some_and(|file| !file.is_file() && !file.is_symlink())

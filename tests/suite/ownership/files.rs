@@ -125,6 +125,20 @@ fn a_violation_names_a_file_that_the_nodes_may_be_meant_to_share() {
 }
 
 #[test]
+fn a_write_that_is_denied_to_every_node_at_once_is_no_violation() {
+    let Some(machine) = Machine::new(Loopback, &[]) else { return };
+    machine.write("project/var/state.db", "precious\n".repeat(1 << 19));
+    // The cause of each exit is far from the end of its log.
+    let script = "timeout 3 \"$@\"; echo snapshot >>var/state.db; seq 50; exit 1";
+    machine.write("project/snapshot.sh", script);
+    machine.write_store("project/store.toml", &format!("sh snapshot.sh {NODE}"), "");
+    let options = "--nodes 3 --nemesis none --rate 20 --concurrency 1 --time-limit 1m";
+    let run = machine.run("cd project", &format!("test --store store.toml {options}"));
+    assert_exits(&run, &[4]);
+    assert_mentions(&run, &["state.db", "confine = false"]);
+}
+
+#[test]
 fn a_machine_that_cannot_confine_stops_before_it_starts_a_node() {
     let Some(machine) = machine_that_changes(Place::Project, Loopback, "") else { return };
     let project = Snapshot::of(&machine.path("project"));

@@ -367,7 +367,8 @@ fn a_log_pattern_matches_a_word_that_the_saved_log_hides() {
     let Some(machine) = Machine::new(Loopback, &[]) else { return };
     let start = format!("(sleep 1; echo data is inconsistent) & {NODE}");
     machine.write_store("project/store.toml", &start, "log_patterns = ['is inconsistent']");
-    let arguments = format!("test --store store.toml {ONE_NODE} --until-violation --time-limit 10s");
+    let arguments =
+        format!("test --store store.toml {ONE_NODE} --until-violation --time-limit 10s");
     assert_exits(&machine.run("cd project; export STATE=inconsistent", &arguments), &[1]);
 }
 

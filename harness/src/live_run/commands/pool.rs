@@ -22,7 +22,7 @@ use crate::live_run::stalls::{StallAllowance, Stalls};
 use crate::plan::Plan;
 use crate::run::NodeNames;
 use crate::run::run_dir::RunDir;
-use crate::system::redaction::redact;
+use crate::system::redaction::{redact, redact_log};
 use crate::system::{CommandEnvironment, Excuse, System};
 use crate::workload::commands::assertion_stream::{AssertionStream, Writer};
 use crate::workload::commands::executions::{EndedExecution, ExecutionLog};
@@ -504,8 +504,8 @@ impl<'a> CommandPool<'a> {
         }
         let limit = if has_failed { 2 * MAX_LOG_BYTES } else { MAX_LOG_BYTES };
         let Some((file, size)) = self.log.as_mut().filter(|it| it.1 <= limit) else { return };
-        let mut text =
-            redact(&format!("{heading}\n{}", output.text())).trim_end().to_owned() + "\n";
+        let entry = format!("{}\n{}", redact(heading), redact_log(&output.text()));
+        let mut text = entry.trim_end().to_owned() + "\n";
         if *size + text.len() as u64 > limit {
             text += "--- the log has reached a limit, so later commands may be missing\n";
         }

@@ -53,7 +53,8 @@ pub(super) struct SavedFile {
     pub(super) name: String,
     /// The file name of the copy. A private file has none.
     pub(super) copy: Option<String>,
-    /// The checksum of a private file, without its credentials.
+    /// The checksum of a private store file, without its credentials. That of a configuration would
+    /// allow guessing its passwords.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) checksum: Option<String>,
     /// The directory of the original file.

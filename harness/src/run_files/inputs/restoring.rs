@@ -256,7 +256,9 @@ impl Restorer<'_> {
                 continue;
             };
             restored.store = store;
-            if original.is_file() && !manifest.is_unchanged(file, &original, inputs_dir) {
+            let is_comparable =
+                original.is_file() && (file.copy.is_some() || file.checksum.is_some());
+            if is_comparable && !manifest.is_unchanged(file, &original, inputs_dir) {
                 let original = original.display();
                 restored.warnings.push(match file.copy {
                     Some(_) => format!(

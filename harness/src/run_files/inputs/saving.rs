@@ -71,10 +71,11 @@ pub(crate) fn save_inputs(inputs: &Inputs, directory: &RunDir) -> io::Result<Opt
             copy.insert(0, '_');
         }
         // Only in a store file can a variable stand for a credential.
-        let contents = read_without_credentials(file, inputs.project.is_some());
+        let is_store_file = inputs.project.is_some();
+        let contents = read_without_credentials(file, is_store_file);
         let contents = contents.map_err(|error| path_error("copy", file, &error))?;
         let (copy, checksum) = if is_withheld(file, inputs) {
-            (None, Some(short_checksum(&contents)))
+            (None, is_store_file.then(|| short_checksum(&contents)))
         } else {
             fs::write(inputs_dir.join(&copy), contents)?;
             (Some(copy), None)
@@ -150,7 +151,7 @@ pub(crate) fn save_inputs(inputs: &Inputs, directory: &RunDir) -> io::Result<Opt
 }
 
 /// Returns whether the store file or configuration `file` is private, and not listed.
-fn is_withheld(file: &Path, inputs: &Inputs) -> bool {
+pub(super) fn is_withheld(file: &Path, inputs: &Inputs) -> bool {
     let is_listed = inputs.listed_files.iter().any(|listed| split_path(listed) == split_path(file));
     // The mode of an earlier copy depends on the umask of whoever made or unpacked it.
     is_private(file, &split_path(file).0) && !is_listed && !super::is_saved_copy(file)

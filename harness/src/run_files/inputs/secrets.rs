@@ -8,7 +8,7 @@ use std::path::Path;
 
 use super::Inputs;
 use super::project::has_source_extension;
-use super::saving::{Selection, read_small, read_without_credentials};
+use super::saving::{Selection, is_withheld, read_small, read_without_credentials};
 use crate::run_files::redaction::{
     Secret, credentials_in, has_secret, is_secret, is_secret_file, register_unless_public,
 };
@@ -61,9 +61,13 @@ impl Inputs {
             secrets.extend(in_withheld_file(&program.path));
         }
         let is_store_file = self.project.is_some();
-        contents.extend(
-            self.files.iter().flat_map(|file| read_without_credentials(file, is_store_file)),
-        );
+        for file in &self.files {
+            if !is_withheld(file, self) {
+                contents.extend(read_without_credentials(file, is_store_file));
+            } else if !is_store_file {
+                secrets.extend(in_withheld_file(file));
+            }
+        }
         let mut public: Vec<String> =
             contents.iter().map(|bytes| String::from_utf8_lossy(bytes).into_owned()).collect();
         public.push(self.project_directory().display().to_string());

@@ -94,6 +94,12 @@ pub fn redact(text: &str) -> String {
     replace_secrets(text, Reach::WholeWords)
 }
 
+/// Like [`redact`], for a whole log. It also hides the values that are short words.
+#[doc(hidden)]
+pub fn redact_log(text: &str) -> String {
+    replace_secrets(text, Reach::Files)
+}
+
 /// Like [`redact`], for all that Rashomon prints. It keeps the short values and those of ordinary
 /// variables, which may equal its own words and numbers.
 #[doc(hidden)]

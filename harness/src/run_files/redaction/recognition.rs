@@ -26,8 +26,8 @@ const SECRET_QUALIFIERS: [&str; 6] = ["base", "dev", "prod", "production", "stag
 /// The shell's variables for directories, whose names only look secret.
 const DIRECTORY_VARIABLES: [&str; 2] = ["PWD", "OLDPWD"];
 /// Words before `key` that make it a store's key, as in `sort_key`.
-const KINDS_OF_KEY: [&str; 9] =
-    ["cache", "hash", "hot", "idempotency", "partition", "per", "primary", "shard", "sort"];
+const KINDS_OF_KEY: [&str; 7] =
+    ["cache", "hot", "idempotency", "partition", "per", "shard", "sort"];
 /// Values that switch a feature such as `AUTH` on or off, or choose its method.
 const SWITCH_VALUES: [&str; 17] = [
     "", "basic", "md5", "scram", "tls", "trust", "disabled", "enabled", "false", "no", "none",
@@ -125,7 +125,9 @@ pub(crate) fn credentials_in(text: &str) -> impl Iterator<Item = &str> {
 pub(super) fn credentials_in_command(command: &str) -> impl Iterator<Item = &str> {
     const VALUE: &str = r#"([^\s"'`\\;&-][^\s"'`\\;&]*)"#;
     static OPTION: LazyLock<Regex> = LazyLock::new(|| {
-        let pattern = format!(r#"(?:(--[\w-]+) +|([\w-]+)=)["']?{VALUE}"#);
+        // Other names, such as `--tls-key`, often take a path.
+        let name = format!(r"[\w-]*(?i-u:{}|api[-_]key|token)", PASSWORD_ENDINGS.join("|"));
+        let pattern = format!(r#"(?:(--{name}) +|({name})=)["']?{VALUE}"#);
         Regex::new(&pattern).expect("the pattern is valid")
     });
     static HEADER: LazyLock<Regex> = LazyLock::new(|| {
@@ -134,10 +136,9 @@ pub(super) fn credentials_in_command(command: &str) -> impl Iterator<Item = &str
     });
     let in_options = OPTION.captures_iter(command).filter_map(|found| {
         let (_, [name, value]) = found.extract();
-        // Other names, such as `--tls-key`, often take a path. A cluster's token only names it.
+        // A cluster's token only names it.
         let name = name.to_ascii_lowercase().replace(['-', '_'], "");
-        let is_token = name.ends_with("token") && !name.ends_with("clustertoken");
-        (is_token || PASSWORD_ENDINGS.iter().any(|ending| name.ends_with(ending))).then_some(value)
+        (!name.ends_with("clustertoken")).then_some(value)
     });
     let in_headers = HEADER.captures_iter(command).filter_map(|found| {
         let (_, [name, value]) = found.extract();
@@ -183,7 +184,7 @@ mod tests {
     #[test]
     fn the_common_names_of_secrets_are_recognised() {
         let secret = "SMTP_PWD DBPWD pwd DB_PW DB_PASS PASSWD KEY_PASSPHRASE AWS_CREDENTIALS \
-                      NEO4J_AUTH ERLANG_COOKIE SESSION_SALT SECRETKEY SECRET_KEY_BASE DB_PASSWORD_PROD PASSWORD_2 db.password1";
+                      COSMOS_PRIMARY_KEY NEO4J_AUTH ERLANG_COOKIE SESSION_SALT SECRETKEY SECRET_KEY_BASE DB_PASSWORD_PROD PASSWORD_2 db.password1";
         for name in secret.split(' ') {
             assert!(is_secret(name, "made-up"), "{name}");
         }
@@ -225,6 +226,22 @@ mod tests {
         }
         let code = "f'db://{user}:{word}@db' \"db://app:$WORD@db\" connect(password=word) /a?key=x";
         assert_eq!(credentials_in(code).next(), None);
+    }
+
+    #[test]
+    fn a_credential_in_a_command_is_found_inside_any_other_option() {
+        for command in [
+            "db --password made-up",
+            "db --api-key=made-up",
+            "db --env PGPASSWORD=made-up",
+            "db --set auth.password=made-up",
+            "db --dsn 'password=made-up host=db'",
+            "db --options=user=app,password=made-up",
+        ] {
+            assert_eq!(Vec::from_iter(credentials_in_command(command)), ["made-up"], "{command}");
+        }
+        let command = "db --initial-cluster-token first --tls-key node.key --password {password}";
+        assert_eq!(credentials_in_command(command).next(), None);
     }
 
     #[test]

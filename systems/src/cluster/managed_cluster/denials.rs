@@ -108,14 +108,17 @@ impl DeniedWrites {
         self.0.get_mut().unwrap_or_else(PoisonError::into_inner).push(watched);
     }
 
-    /// Returns a node that has logged a denied write since the last call, and a finding that fails the run.
-    pub(super) fn check(&self) -> Option<(Node, Finding)> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).iter_mut().find_map(|log| {
+    /// Returns each node that has logged a denied write since the last call, with a finding that fails
+    /// the run.
+    pub(super) fn check(&self) -> Vec<(Node, Finding)> {
+        let mut logs = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let new_denial = |log: &mut WatchedLog| {
             let text = reveal_words(log.cursor.read_new(&log.path).0);
             let denial =
                 describe_denied_write(&String::from_utf8_lossy(&text), &log.working_directory)?;
             let message = format!("{} was denied a write: {denial}", log.node);
             Some((log.node, Finding::new(FindingKind::RunFailed, message)))
-        })
+        };
+        logs.iter_mut().filter_map(new_denial).collect()
     }
 }

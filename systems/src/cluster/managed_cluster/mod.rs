@@ -324,7 +324,9 @@ impl ManagedCluster {
             let nodes = cluster.faults.injector.nodes();
             let mut causes = hosts.warnings();
             let rule = denials::broken_rule(&error.to_string()).filter(|_| cluster.is_confined);
-            let in_log = || cluster.denied_writes.check().map(|(_, denial)| denial.message);
+            let in_log = || {
+                cluster.denied_writes.check().into_iter().next().map(|(_, denial)| denial.message)
+            };
             causes.extend(rule.map(str::to_owned).or_else(in_log));
             // While one node has exited, the others may not have opened all their ports.
             if !matches!(error, SystemError::NotUp { .. }) {
@@ -645,7 +647,8 @@ impl Cluster for ManagedCluster {
                 .report_replica_finding(finding, database.faults_that_may_lose_data());
         }
         let mut findings = self.faults.take_findings();
-        if let Some((node, denial)) = self.denied_writes.check() {
+        // The first node's denial ends up first.
+        for (node, denial) in self.denied_writes.check().into_iter().rev() {
             // The node's own failures may follow from it.
             findings.retain(|finding| !finding.message.starts_with(&format!("{node} ")));
             findings.insert(0, denial);

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::Instant;
 
 use rashomon_checker::verdict::{Finding, FindingKind};
-use rashomon_harness::system::redaction::reveal_words;
+use rashomon_harness::system::redaction::{redact, reveal_words};
 
 /// Maximum number of bytes that are read from a log at once. Older output is skipped.
 const READ_LIMIT: u64 = 4 << 20;
@@ -154,7 +154,9 @@ pub(super) fn last_lines(text: &[u8]) -> Vec<String> {
 
 pub(crate) fn lines(text: &[u8]) -> impl DoubleEndedIterator<Item = String> {
     let lines = text.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii_end);
-    let shorten = |line| String::from_utf8_lossy(line).chars().take(MAX_QUOTED_CHARS).collect();
+    // The start of a secret would no longer be recognised.
+    let shorten =
+        |line| redact(&String::from_utf8_lossy(line)).chars().take(MAX_QUOTED_CHARS).collect();
     lines.filter(|line| !line.is_empty()).map(shorten)
 }
 

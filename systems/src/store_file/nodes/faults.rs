@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::SystemError;
-use rashomon_harness::system::redaction::redact;
+use rashomon_harness::system::redaction::{redact, redact_log};
 use rashomon_nemesis::{
     Action, FaultKind, FaultKinds, Grudge, KeptFaults, Node, NodeFault, Part, Shutdown,
 };
@@ -454,7 +454,10 @@ impl CommandFaultInjector {
             let written = match self.run_node_command(&invocation).await {
                 Ok(log) => std::fs::create_dir_all(&node_dir)
                     .and_then(|()| {
-                        std::fs::write(node_dir.join("log"), redact(&String::from_utf8_lossy(&log)))
+                        std::fs::write(
+                            node_dir.join("log"),
+                            redact_log(&String::from_utf8_lossy(&log)),
+                        )
                     })
                     .map_err(|error| format!("cannot write to {}: {error}", node_dir.display())),
                 Err(reason) => Err(format!("cannot {}: {reason}", invocation.description)),
