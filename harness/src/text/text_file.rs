@@ -49,12 +49,14 @@ pub fn is_fixed_in_place(error: &io::Error) -> bool {
 }
 
 fn replace_by_rename(path: &Path, contents: &[u8], mode: u32) -> io::Result<()> {
-    let mut temporary = tempfile::Builder::new()
-        .make_in(path.parent().unwrap_or(path), |name| {
-            File::options().write(true).create_new(true).mode(mode).open(name)
-        })?;
-    temporary.as_file_mut().write_all(contents)?;
-    temporary.persist(path).map(drop).map_err(|failure| failure.error)
+    // `tempfile` would make the path absolute, which may lead through another mount or a closed directory.
+    let temporary = path.with_file_name(format!(".{:016x}.tmp", rand::random::<u64>()));
+    let mut file = File::options().write(true).create_new(true).mode(mode).open(&temporary)?;
+    let replaced = file.write_all(contents).and_then(|()| fs::rename(&temporary, path));
+    if replaced.is_err() {
+        _ = fs::remove_file(&temporary);
+    }
+    replaced
 }
 
 /// Returns whether `path` names one of this process's open files, such as its standard output.

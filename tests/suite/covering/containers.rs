@@ -54,7 +54,7 @@ services:
 volumes: {shared: }
 configs: {text: {content: configured}}
 "#;
-const SEEN: &str = "1234 5 /new own-name 172.20.0.9 [['100', '200']] dotenv default False False prepared made configured\n";
+const SEEN: &str = "1234 5 /new own-name 172.20.0.9 [['100', '200']] {env:FROM_FILE} default False False prepared made configured\n";
 
 const STORE: &str = r#"compose = "compose.yaml"
 operation_timeout_ms = 2000

@@ -190,7 +190,7 @@ fn a_run_saves_only_written_and_needed_files_and_names_those_that_it_withholds()
     let results = fs::read_to_string(run.join("results.json")).unwrap();
     assert!(results.contains("secrets were not copied: .env, copied, keystore"), "{results}");
     let inputs = file_names(&run.join("inputs/files"));
-    assert_eq!(inputs, ["compose.yaml", "index.json", "listed.txt", "main.sh"]);
+    assert_eq!(inputs, ["compose.yaml", "listed.txt", "main.sh"]);
     let manifest = fs::read_to_string(run.join("inputs/manifest.json")).unwrap();
     assert!(manifest.contains("single/other"), "{manifest}");
     let log = fs::read_to_string(run.join("nodes/n1/log")).unwrap();

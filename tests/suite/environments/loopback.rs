@@ -131,11 +131,13 @@ fn socket_calls_have_the_same_results_and_reach_no_other_service() {
     let port = service.local_addr().unwrap().port();
     let datagrams = UdpSocket::bind(("0.0.0.0", port)).unwrap();
     let after = format!("{port} service");
-    let Some(dir) = store("", "tcp", &after, "confine = true") else { return };
+    let Some(dir) = store("", "tcp", &after, "") else { return };
     let unix = UnixListener::bind(dir.path().join("service")).unwrap();
     let survey = |network| {
         assert_shows(&run(&dir, network, SHORT_RUN), 0, &[]);
         let log = read(&dir, "nodes/n2/log");
+        // A private copy of the project lacks its sockets, and an overlay has only their names.
+        let log = log.replace("Unix socket: ENOENT", "Unix socket: ECONNREFUSED");
         Vec::from_iter(log.lines().filter(|line| line.starts_with("survey")).map(str::to_owned))
     };
     let expected = survey(NAMESPACES);
@@ -189,7 +191,7 @@ fn clients_never_reach_a_service_that_has_the_stores_port() {
 #[test]
 fn a_confined_node_changes_no_file() {
     let changes = "sh changes.sh; touch {data}/own $TMPDIR/own || exit;";
-    let Some(dir) = store(changes, "tcp", "", "confine = true") else { return };
+    let Some(dir) = store(changes, "tcp", "", "") else { return };
     let truncate = format!("{} -c 'import os; os.truncate(\"kept\", 1)'", dir.python());
     // Landlock covers truncation from Linux 6.2 on.
     let truncate =
@@ -259,7 +261,7 @@ fn a_failed_start_names_the_limit_behind_it() {
         (&*listens, "another program listens"),
         ("touch /var/tmp/rashomon-denied", "a confined node cannot write there"),
     ] {
-        let Some(dir) = store(&format!("{command} || exit;"), "tcp", "", "confine = true") else {
+        let Some(dir) = store(&format!("{command} || exit;"), "tcp", "", "") else {
             return;
         };
         assert_shows(&run(&dir, LOOPBACK, SHORT_RUN), 4, &[cause]);
@@ -277,12 +279,13 @@ fn a_kill_reaches_a_daemon_and_leaves_no_zombie() {
 
 #[test]
 fn no_node_survives_a_killed_harness() {
-    let daemon = r#"(setsid env -i sh -c "sleep 600; : $PWD" &); echo {data} > ready-{node};"#;
+    let daemon = r#"(setsid env -i sh -c "sleep 600; : $PWD" &); echo {data};"#;
     let harness = r#"$(grep -ls "[u]nique-$$" /proc/[0-9]*/cmdline | cut -d/ -f3 | sort -n)"#;
     for victims in ["$!", "$(echo $all | tr ' ' '\\n' | grep -vx $!)", "$all"] {
         let Some(dir) = store(daemon, "tcp", "", "") else { return };
         let script = format!(
-            "{LOOPBACK} --out unique-$$ & until [ -s ready-n2 ]; do sleep 0.1; done; \
+            "{LOOPBACK} --out unique-$$ & \
+             until grep -s ^/ unique-$$/latest/nodes/n2/log >ready-n2; do sleep 0.1; done; \
              all={harness}; kill -KILL {victims}; wait"
         );
         dir.spawn(&mut command(&script, &SHORT_RUN.replace("1s", "10m"))).finish();
@@ -298,7 +301,7 @@ fn no_node_survives_a_killed_harness() {
 
 #[test]
 fn doctor_shows_the_fallback_and_tries_its_faults() {
-    let Some(dir) = store("", "tcp", "", "confine = true") else { return };
+    let Some(dir) = store("", "tcp", "", "") else { return };
     let doctor = run(&dir, LOOPBACK, "doctor --store s.toml");
     assert_shows(
         &doctor,
@@ -309,7 +312,7 @@ fn doctor_shows_the_fallback_and_tries_its_faults() {
 
 #[test]
 fn parallel_runs_have_their_own_addresses() {
-    let Some(dir) = store("", "tcp", "", "confine = true") else { return };
+    let Some(dir) = store("", "tcp", "", "") else { return };
     let campaign = "campaign --store s.toml --nodes 2 --seeds 1..3 --jobs 3 --time-limit 3s --rate 40 \
                     --workload register --schedule 'at 1s slow n1 | n2 by 20ms for 1s; at 2s power-loss n2 for 100ms'";
     assert_shows(&run(&dir, LOOPBACK, campaign), 0, &[]);

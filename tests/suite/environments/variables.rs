@@ -16,7 +16,7 @@ fn a_node_and_a_command_get_only_the_variables_that_the_store_file_sets() {
     let Some(dir) = directory(&[]) else { return };
     let start = "start = 'export FROM_FILE={env:http_proxy} https_proxy=own; env >node.env; \
                  python3 node.py {address} {nodes} {data}'";
-    dir.write("s.toml", start.to_owned() + &HTTP.replace("true", "false"));
+    dir.write("s.toml", format!("{start}\nconfine = false{HTTP}"));
     let arguments =
         "test --store s.toml --nodes 1 --nemesis none --time-limit 1s -- sh -c 'env >command.env'";
     let run = run(&dir, &format!(r#"private_network {PROXY} "$@""#), arguments);

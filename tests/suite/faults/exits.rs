@@ -57,6 +57,6 @@ fn a_program_with_a_sanitizer_runs_under_the_supervisor_with_its_own_options() {
     let run = dir.spawn(rashomon.env("ASAN_OPTIONS", "detect_leaks=1:exitcode=9")).finish();
     assert!(matches!(run.code(), Some(0 | 3)), "{}", run.full_output());
     let log = fs::read_to_string(dir.latest_run().join("commands.log")).unwrap();
-    assert!(log.contains("and passed\ndetect_leaks=1:exitcode=9:detect_leaks=0\n"), "{log}");
+    assert!(log.contains("and passed\n{env:ASAN_OPTIONS}:detect_leaks=0\n"), "{log}");
     assert!(!log.contains("LeakSanitizer"), "{log}");
 }

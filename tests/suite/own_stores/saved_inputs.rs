@@ -27,6 +27,8 @@ fn create_project(directory: &Path) -> String {
 
 fn save_inputs(store: &str, runs: &Path) -> RunDir {
     let run = RunDir::create(runs, "run", SystemTime::now()).unwrap();
+    // A plan marks the directory as a run's, whose files are not part of the project.
+    fs::write(run.plan(), "").unwrap();
     save(&*find(store).unwrap(), &run).unwrap();
     run
 }

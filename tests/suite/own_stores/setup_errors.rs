@@ -14,7 +14,8 @@ fn test(dir: &TestDir, client: &str, workload: &str) -> CommandOutput {
     let node = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let address = node.local_addr().expect("an address");
     dir.write("client.py", client);
-    dir.write("store.toml", format!("nodes = ['{address}']\nclient = 'python3 client.py'"));
+    let store = format!("nodes = ['{address}']\ndisposable = true\nclient = 'python3 client.py'");
+    dir.write("store.toml", store);
     let words =
         "test --store store.toml --time-limit 4s --rate 100 --concurrency 1 --seed 1 --workload";
     dir.rashomon(&words.split(' ').chain([workload]).collect::<Vec<_>>())

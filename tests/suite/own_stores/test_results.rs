@@ -223,7 +223,7 @@ fn an_inherited_secret_is_not_saved() {
     let run = dir
         .spawn(command.env("PGPASSWORD", "made-up-1").env("UPSTREAM", "app:made-up-2@tcp(db)/app"))
         .finish();
-    assert!(run.stdout.contains("lost {env:PGPASSWORD} app:{password}@"), "{}", run.full_output());
+    assert!(run.stdout.contains("lost {env:PGPASSWORD} {env:UPSTREAM}"), "{}", run.full_output());
     let found = dir.spawn(Command::new("grep").args(["-rl", "made-up", "runs"])).finish();
     assert_eq!(found.code(), Some(1), "{}", found.stdout);
 }

@@ -452,7 +452,7 @@ fn the_page_is_self_contained_and_links_to_counterexamples() {
         assert_eq!(browser.problems(), [] as [&str; 0]);
     }
     // The page links to a report for each store's run.
-    let link = "document.querySelector('a[href$=\"eventual-siblings/report.html\"]').href";
+    let link = "document.querySelector('a[href$=\"3-eventual/report.html\"]').href";
     let link = browser.evaluate(link);
     let path = link.as_str().and_then(|link| link.strip_prefix("file://")).expect("a file");
     assert!(std::path::Path::new(path).is_file(), "{path}");

@@ -10,6 +10,7 @@ use crate::support::{CommandOutput, Need, TestDir};
 const STORE: &str = r#"
 start = "PYTHON -I -S crashing.py {address} {data} {defect}"
 settings = { defect = "none" }
+confine = false # `two-crashes` counts the starts of all runs
 
 [read]
 request = "GET /{key}"

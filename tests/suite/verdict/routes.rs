@@ -169,7 +169,9 @@ fn every_route_gives_the_same_report_for_every_workload() {
                 dir.write("client.py", include_str!("../nodes/collections.py"));
                 dir.write(
                     "store.toml",
-                    format!("nodes = ['{address}']\nclient = 'python3 client.py'"),
+                    format!(
+                        "nodes = ['{address}']\ndisposable = true\nclient = 'python3 client.py'"
+                    ),
                 );
                 let options = "--time-limit 1s --rate 100 --concurrency 1 --seed 1 --out runs";
                 let command = format!("test --store store.toml --workload {workload} {options}");

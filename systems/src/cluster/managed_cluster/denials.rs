@@ -99,26 +99,36 @@ struct WatchedLog {
     path: PathBuf,
     working_directory: PathBuf,
     cursor: LogCursor,
+    has_denial: bool,
 }
 
 impl DeniedWrites {
     pub(super) fn watch(&mut self, node: Node, log: &Path, working_directory: &Path) {
         let (path, working_directory) = (log.to_owned(), working_directory.to_owned());
-        let watched = WatchedLog { node, path, working_directory, cursor: LogCursor::default() };
+        let cursor = LogCursor::default();
+        let watched = WatchedLog { node, path, working_directory, cursor, has_denial: false };
         self.0.get_mut().unwrap_or_else(PoisonError::into_inner).push(watched);
     }
 
-    /// Returns each node that has logged a denied write since the last call, with a finding that fails
-    /// the run.
-    pub(super) fn check(&self) -> Vec<(Node, Finding)> {
-        let mut logs = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let new_denial = |log: &mut WatchedLog| {
+    /// Returns a finding that fails the run, if a node has logged a denied write since the last call.
+    pub(super) fn check(&self) -> Option<Finding> {
+        let mut first = None;
+        for log in self.0.lock().unwrap_or_else(PoisonError::into_inner).iter_mut() {
             let text = reveal_words(log.cursor.read_new(&log.path).0);
-            let denial =
-                describe_denied_write(&String::from_utf8_lossy(&text), &log.working_directory)?;
-            let message = format!("{} was denied a write: {denial}", log.node);
-            Some((log.node, Finding::new(FindingKind::RunFailed, message)))
-        };
-        logs.iter_mut().filter_map(new_denial).collect()
+            let text = String::from_utf8_lossy(&text);
+            if let Some(denial) = describe_denied_write(&text, &log.working_directory) {
+                log.has_denial = true;
+                first.get_or_insert(format!("{} was denied a write: {denial}", log.node));
+            }
+        }
+        first.map(|message| Finding::new(FindingKind::RunFailed, message))
+    }
+
+    /// Returns whether `finding` accuses a node that was denied a write before.
+    pub(super) fn may_have_caused(&self, finding: &Finding) -> bool {
+        let is_accused = |log: &WatchedLog| finding.message.starts_with(&format!("{} ", log.node));
+        let logs = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        finding.kind != FindingKind::RunFailed
+            && logs.iter().any(|log| log.has_denial && is_accused(log))
     }
 }

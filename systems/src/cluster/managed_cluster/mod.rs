@@ -324,9 +324,7 @@ impl ManagedCluster {
             let nodes = cluster.faults.injector.nodes();
             let mut causes = hosts.warnings();
             let rule = denials::broken_rule(&error.to_string()).filter(|_| cluster.is_confined);
-            let in_log = || {
-                cluster.denied_writes.check().into_iter().next().map(|(_, denial)| denial.message)
-            };
+            let in_log = || cluster.denied_writes.check().map(|denial| denial.message);
             causes.extend(rule.map(str::to_owned).or_else(in_log));
             // While one node has exited, the others may not have opened all their ports.
             if !matches!(error, SystemError::NotUp { .. }) {
@@ -647,12 +645,10 @@ impl Cluster for ManagedCluster {
                 .report_replica_finding(finding, database.faults_that_may_lose_data());
         }
         let mut findings = self.faults.take_findings();
-        // The first node's denial ends up first.
-        for (node, denial) in self.denied_writes.check().into_iter().rev() {
-            // The node's own failures may follow from it.
-            findings.retain(|finding| !finding.message.starts_with(&format!("{node} ")));
+        if let Some(denial) = self.denied_writes.check() {
             findings.insert(0, denial);
         }
+        findings.retain(|finding| !self.denied_writes.may_have_caused(finding));
         // A faulty disk can become read-only too.
         if self.is_confined && !self.has_disks {
             findings.iter_mut().for_each(denials::attribute_to_confinement);

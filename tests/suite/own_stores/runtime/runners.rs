@@ -91,6 +91,8 @@ impl<'a> Rashomon<'a> {
         // The probes make no assertions, so there is no evidence for VALID.
         assert_eq!(run.code(), Some(3), "{project}: {}", run.full_output());
         let mut logs = read_logs(&dir.latest_run().join("nodes"), |node| node.join("log"));
+        // A log has a placeholder wherever a probe saw the value that `.env` gives.
+        logs.values_mut().for_each(|log| *log = log.replace("{env:FROM_DOTENV}", "dotenv"));
         // Each node also has a directory named after its number.
         logs.retain(|name, _| name.trim_start_matches('n').parse::<u16>().is_err());
         assert!(!run.full_output().contains("differ from Docker"), "{}", run.full_output());
