@@ -65,9 +65,16 @@ pub(crate) fn run(arguments: &ConvertArguments) -> Exit {
             print_error(&error, Some(hint));
             Exit::Usage
         }
-        Err(error @ ConvertError::Write(..)) => fail(Exit::Infrastructure, &error),
+        Err(ref error @ ConvertError::Write(_, ref cause)) if is_out_of_space(cause) => {
+            fail(Exit::Infrastructure, error)
+        }
         Err(error) => fail(Exit::Usage, &error),
     }
+}
+
+fn is_out_of_space(error: &io::Error) -> bool {
+    use io::ErrorKind::{FileTooLarge, QuotaExceeded, StorageFull};
+    matches!(error.kind(), FileTooLarge | QuotaExceeded | StorageFull)
 }
 
 fn convert_history(arguments: &ConvertArguments) -> Result<String, ConvertError> {

@@ -188,7 +188,7 @@ fn the_sandbox_shows_a_project_under_run_but_no_sockets_beside_it() {
     let checks = "test -e ../neighbour && ! test -e /run/user/1/bus && ! test -e /run/user/2 && ! test -e /run/host/run/service && test -L /run/host";
     for (confine, may_write) in [(false, ""), (true, "!")] {
         let start = format!(
-            "start = '{checks} && {may_write} touch ../neighbour && python3 node.py {{address}} {{nodes}} {{data}}'"
+            "start = '{checks} && {may_write} touch ../neighbour 2>/dev/null && python3 node.py {{address}} {{nodes}} {{data}}'"
         );
         dir.write("s.toml", format!("{start}\nconfine = {confine}{HTTP}"));
         let arguments = "test --store s.toml --nodes 1 --nemesis none --time-limit 1s --rate 50";

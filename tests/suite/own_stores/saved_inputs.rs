@@ -63,7 +63,9 @@ fn a_repeated_run_uses_the_saved_store_file_and_warns_of_changed_programs() {
     assert_eq!(project_directory(&restored.store), home);
     let changed_script = "node.sh has changed since the original run; the current version is used, \
                           unless you give --saved-scripts";
-    let warnings = ["client is missing", changed_script];
+    let missing_client =
+        "client is missing; name it with `rashomon again RUN --binary client=PATH`";
+    let warnings = [missing_client, changed_script];
     assert_eq!(restored.warnings[0], changed);
     assert_eq!(restored.warnings[1..], warnings.map(|it| format!("{}/{it}", home.display())));
 

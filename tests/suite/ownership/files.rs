@@ -131,7 +131,9 @@ fn a_write_that_is_denied_to_every_node_at_once_is_no_violation() {
     // The cause of each exit is far from the end of its log.
     let script = "timeout 3 \"$@\"; echo snapshot >>var/state.db; seq 50; exit 1";
     machine.write("project/snapshot.sh", script);
-    machine.write_store("project/store.toml", &format!("sh snapshot.sh {NODE}"), "");
+    // The nodes do not replicate.
+    let claim = "guarantees = 'no-values-from-nowhere'";
+    machine.write_store("project/store.toml", &format!("sh snapshot.sh {NODE}"), claim);
     let options = "--nodes 3 --nemesis none --rate 20 --concurrency 1 --time-limit 1m";
     let run = machine.run("cd project", &format!("test --store store.toml {options}"));
     assert_exits(&run, &[4]);
