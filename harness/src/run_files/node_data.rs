@@ -45,9 +45,9 @@ pub(crate) struct NodeDataDirs(pub(crate) Vec<(Node, PathBuf)>);
 
 impl NodeDataDirs {
     /// Copies the data directories to `nodes/n1/data` and so on in the run directory. Returns a
-    /// message for the results that says where the data is, or `None` if there are no directories.
+    /// message for the results that says where the data is, or `None` if they have no files.
     pub(crate) fn save_to_run_dir(&self, directory: &RunDir) -> Option<String> {
-        let mut problems = String::new();
+        let (mut problems, mut has_files) = (String::new(), false);
         for (node, data) in &self.0 {
             let target = directory.node(&node.to_string()).join("data");
             match copy_within_budget(data, &target, LIMIT, false) {
@@ -58,8 +58,9 @@ impl NodeDataDirs {
             }
             #[cfg(target_os = "linux")]
             rashomon_nemesis::hosts::ContainerFiles::reveal(&target);
+            has_files |= fs::read_dir(&target).is_ok_and(|mut entries| entries.next().is_some());
         }
-        (!self.0.is_empty()).then(|| format!("{NODE_DATA_NOTE}{problems}"))
+        (has_files || !problems.is_empty()).then(|| format!("{NODE_DATA_NOTE}{problems}"))
     }
 }
 

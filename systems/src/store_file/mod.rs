@@ -492,7 +492,8 @@ impl System for StoreFileDefinition {
                 .map(|it| smoke_test::custom::sample_operations(plan, it))
                 .transpose()?;
             let cluster = if self.needs_hosts() {
-                start_nodes(store.clone(), plan, directory).await?
+                let started = start_nodes(store.clone(), plan, directory).await;
+                started.map_err(|error| self.mention_large_entries(error))?
             } else {
                 self.connect_external(store.clone(), plan, directory).await?
             };
@@ -511,10 +512,13 @@ impl System for StoreFileDefinition {
             let deadline = Instant::now()
                 + startup_allowance
                 + 2 * Duration::from_millis(plan.operation_timeout_ms);
+            let explain = |error: SystemError| {
+                self.mention_large_entries(explain_failure(error, &*cluster, plan, directory))
+            };
             match sample {
                 Some(sample) => {
                     let result = smoke_test::custom::run(&mut *client, &sample, deadline).await;
-                    result.map_err(|error| explain_failure(error, &*cluster, plan, directory))?;
+                    result.map_err(explain)?;
                 }
                 None => {
                     let has_cas = self.undeclared_operation().is_none();
@@ -535,9 +539,7 @@ impl System for StoreFileDefinition {
                         &mut self.unimplemented.lock().unwrap_or_else(PoisonError::into_inner),
                         passed,
                     );
-                    let missing = result
-                        .map_err(|error| explain_failure(error, &*cluster, plan, directory))?;
-                    let explain = |error| explain_failure(error, &*cluster, plan, directory);
+                    let missing = result.map_err(explain)?;
                     let writes =
                         smoke_test::write_at_every_node(&*cluster, &mut *client, plan).await;
                     let mut warnings = writes.map_err(explain)?;
@@ -563,7 +565,7 @@ impl System for StoreFileDefinition {
 /// Replaces the `error` of a smoke test by its cause, if `cluster` knows of one that is not the
 /// store's, such as a system call that the supervisor refused. Otherwise adds the end of each node's log.
 fn explain_failure(
-    error: impl Into<SystemError>,
+    error: SystemError,
     cluster: &dyn Cluster,
     plan: &Plan,
     directory: &RunDir,
@@ -574,7 +576,7 @@ fn explain_failure(
         let line = crate::client::api::last_line(&directory.node(&node.to_string()).join("log"))?;
         Some(format!("\nnodes/{node}/log ends with: {}", redact(&line)))
     };
-    match (cause, error.into()) {
+    match (cause, error) {
         (Some(cause), _) => SystemError::Missing(cause.message),
         (None, SystemError::Missing(why)) => SystemError::Missing(
             why + &String::from_iter((1..=plan.nodes).map(Node).filter_map(last_line)),
@@ -607,6 +609,19 @@ async fn start_nodes(
 }
 
 impl StoreFileDefinition {
+    /// Adds to the `error` of a failed start what the nodes could not be given a copy of.
+    fn mention_large_entries(&self, error: SystemError) -> SystemError {
+        #[cfg(target_os = "linux")]
+        if self.file.confines()
+            && !rashomon_nemesis::hosts::has_namespaces()
+            && !error.to_string().contains("confine = false")
+            && let Some(cause) = nodes::private_view::describe_large_entries(&self.directory)
+        {
+            return SystemError::Missing(format!("{}\n{cause}", error.to_string().trim_end()));
+        }
+        error
+    }
+
     /// Returns the survey for the smoke test of `plan`. Only a client program can lack operations:
     /// a request that is always rejected is a mistake in the store file.
     fn survey(&self, plan: &Plan) -> Result<Survey, Unsuitable> {

@@ -141,6 +141,18 @@ fn a_write_that_is_denied_to_every_node_at_once_is_no_violation() {
 }
 
 #[test]
+fn a_failed_start_names_a_file_that_was_too_large_to_copy() {
+    let Some(machine) = Machine::new(Loopback, &[]) else { return };
+    machine.write("project/large.db", "precious\n".repeat(1 << 19));
+    // Like SQLite's, its error does not name the file.
+    machine.write("project/open.sh", "(echo row >>large.db) 2>/dev/null && exec \"$@\"");
+    machine.write_store("project/store.toml", &format!("sh open.sh {NODE}"), "");
+    let run = test_store(&machine, "", "");
+    assert_exits(&run, &[4]);
+    assert_mentions(&run, &["large.db", "{data}", "$TMPDIR", "confine = false"]);
+}
+
+#[test]
 fn a_machine_that_cannot_confine_stops_before_it_starts_a_node() {
     let Some(machine) = machine_that_changes(Place::Project, Loopback, "") else { return };
     let project = Snapshot::of(&machine.path("project"));

@@ -186,7 +186,7 @@ async fn run_live_on(mock: MockCluster, schedule: &str) -> RunRecord {
     let run = run_and_record(RunControl::default(), &mock, &plan, &directory, &(), Arc::default());
     let ending = tokio::time::timeout(Duration::from_secs(60), run).await.expect("the run ends");
     let ending = ending.unwrap().unwrap();
-    assert!(ending.failure.is_none(), "{ending:?}");
+    assert!(ending.failure.is_none(), "{:?}", ending.failure);
     let bytes = std::fs::read(directory.history()).unwrap();
     let events = rashomon_checker::history::read_bytes(&bytes, "h.jsonl", None).unwrap().events;
     RunRecord {

@@ -132,7 +132,7 @@ fn collect_strings<'a>(
 ) {
     match value.get_ref() {
         DeValue::String(string) => {
-            strings.push(FileString { keys, span: value.span(), value: string })
+            strings.push(FileString { keys, span: value.span(), value: string });
         }
         DeValue::Array(items) => {
             items.iter().for_each(|item| collect_strings(keys.clone(), item, strings));

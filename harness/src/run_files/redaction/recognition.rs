@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::sync::LazyLock;
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use regex::Regex;
 
 /// The endings of the last word of a password's name.
@@ -21,8 +22,8 @@ const SECRET_ENDINGS: [&str; 8] = [
 ];
 /// Like [`SECRET_ENDINGS`], but too common at the end of other words.
 const SECRET_WORDS: [&str; 8] = ["auth", "cookie", "creds", "key", "pass", "pin", "pw", "salt"];
-/// Words that may follow the name of a secret, as in `SECRET_KEY_BASE`.
-const SECRET_QUALIFIERS: [&str; 6] = ["base", "dev", "prod", "production", "staging", "test"];
+/// Words that may follow the name of a secret, as in `SECRET_KEY_BASE` or `JWT_SECRET_V2`.
+const SECRET_QUALIFIERS: [&str; 7] = ["base", "dev", "prod", "production", "staging", "test", "v"];
 /// The shell's variables for directories, whose names only look secret.
 const DIRECTORY_VARIABLES: [&str; 2] = ["PWD", "OLDPWD"];
 /// Words before `key` that make it a store's key, as in `sort_key`.
@@ -100,6 +101,32 @@ pub(super) fn passwords_in(text: &str) -> impl Iterator<Item = &str> {
     });
     let in_addresses = text.split_whitespace().filter_map(password_in_address);
     passwords_in_logins(text).chain(in_addresses).chain(in_parameters)
+}
+
+/// Returns the secrets that a program finds when it parses the secret `value` of `name`: the password of
+/// a basic authorisation, the value of each cookie, and the secret fields of a JSON object.
+pub(super) fn parsed_secrets(name: &str, value: &str) -> Vec<String> {
+    let mut secrets = Vec::new();
+    if let Ok(decoded) = BASE64_STANDARD.decode(value.trim_start_matches("Basic "))
+        && let Ok(login) = String::from_utf8(decoded)
+    {
+        secrets.extend(login.split_once(':').map(|(_user, password)| password.to_owned()));
+    }
+    if name.to_ascii_lowercase().contains("cookie") {
+        let cookies = value.split(';').filter_map(|cookie| cookie.split_once('='));
+        secrets.extend(cookies.map(|(_name, value)| value.trim().to_owned()));
+    }
+    let mut pending = Vec::from_iter(serde_json::from_str(value));
+    while let Some(json) = pending.pop() {
+        let serde_json::Value::Object(fields) = json else { continue };
+        for (name, field) in fields {
+            match field {
+                serde_json::Value::String(text) if is_secret(&name, &text) => secrets.push(text),
+                other => pending.push(other),
+            }
+        }
+    }
+    secrets
 }
 
 /// Returns the credentials that the URLs and the `Authorization` headers in `text` spell out. Unlike
@@ -184,7 +211,7 @@ mod tests {
     #[test]
     fn the_common_names_of_secrets_are_recognised() {
         let secret = "SMTP_PWD DBPWD pwd DB_PW DB_PASS PASSWD KEY_PASSPHRASE AWS_CREDENTIALS \
-                      COSMOS_PRIMARY_KEY NEO4J_AUTH ERLANG_COOKIE SESSION_SALT SECRETKEY SECRET_KEY_BASE DB_PASSWORD_PROD PASSWORD_2 db.password1";
+                      COSMOS_PRIMARY_KEY JWT_SECRET_V2 NEO4J_AUTH ERLANG_COOKIE SESSION_SALT SECRETKEY SECRET_KEY_BASE DB_PASSWORD_PROD PASSWORD_2 db.password1";
         for name in secret.split(' ') {
             assert!(is_secret(name, "made-up"), "{name}");
         }
@@ -242,6 +269,17 @@ mod tests {
         }
         let command = "db --initial-cluster-token first --tls-key node.key --password {password}";
         assert_eq!(credentials_in_command(command).next(), None);
+    }
+
+    #[test]
+    fn the_parts_of_a_structured_secret_are_secrets() {
+        for (name, value) in [
+            ("AUTHORIZATION", "Basic Ym9iOm1hZGUtdXA="),
+            ("COOKIE", "session=made-up"),
+            ("CREDENTIALS", r#"{"type": "account", "login": {"private_key": "made-up"}}"#),
+        ] {
+            assert_eq!(parsed_secrets(name, value), ["made-up"], "{name}");
+        }
     }
 
     #[test]

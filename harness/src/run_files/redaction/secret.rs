@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use percent_encoding::percent_decode_str;
 
-use super::recognition::{is_harmless, is_secret, passwords_in};
+use super::recognition::{is_harmless, is_secret, parsed_secrets, passwords_in};
 
 /// Minimum length of a value that is hidden inside a word. A shorter one would match unrelated text.
 pub(super) const MIN_BYTES: usize = 6;
@@ -103,7 +103,7 @@ impl Secret {
         [Self::new("{password}", &decoded), Self::new("{password}", password)]
     }
 
-    /// Returns the whole value, its lines and the passwords in it, if they are long enough.
+    /// Returns the whole value, its lines and the secrets in it, if they are long enough.
     pub(super) fn parts(&self) -> Vec<Self> {
         // All keys and certificates in PEM format share their first and last lines.
         let is_boundary = |line: &str| line.starts_with("-----") && line.ends_with("-----");
@@ -112,7 +112,10 @@ impl Secret {
         let lines = self.value.lines().map(str::trim).filter(|line| !is_boundary(line));
         let lines = lines.filter(|line| *line != whole && line.len() >= MIN_BYTES);
         let part = |text: &str| Secret { value: text.into(), ..self.clone() };
-        let parts = [whole].into_iter().chain(lines).map(part);
+        let mut parsed = parsed_secrets(&self.placeholder, whole);
+        parsed.retain(|secret| secret.len() >= MIN_BYTES);
+        let parts =
+            [whole].into_iter().chain(lines).chain(parsed.iter().map(String::as_str)).map(part);
         let is_long_enough = |part: &Secret| match part.reach {
             Reach::Everywhere => part.value.len() >= MIN_BYTES,
             _ => part.value.len() >= MIN_WORD_BYTES,

@@ -136,12 +136,12 @@ pub fn heal_with(path: &Path, find_variable: FindVariable) -> Result<Vec<String>
     }
 }
 
-/// Parses a journal, and returns its header and the resources that were never released, by their
-/// numbers. Returns `None` if the header is incomplete, in which case no resource was created.
-fn parse_journal(
-    path: &Path,
-    text: &str,
-) -> Result<Option<(JournalHeader, BTreeMap<u64, Resource>)>, HealError> {
+/// Resources, by their numbers in a journal.
+type Resources = BTreeMap<u64, Resource>;
+
+/// Parses a journal, and returns its header and the resources that were never released.
+/// Returns `None` if the header is incomplete, in which case no resource was created.
+fn parse_journal(path: &Path, text: &str) -> Result<Option<(JournalHeader, Resources)>, HealError> {
     let malformed =
         |line: usize, why: String| HealError::Malformed { path: path.to_owned(), line, why };
     // Ignore an incomplete last line: the harness was killed while writing it, before creating the

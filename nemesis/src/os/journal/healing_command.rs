@@ -1,5 +1,6 @@
 //! The user's commands that heal the faults of a cluster which outlives the run.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -26,18 +27,25 @@ pub struct HealingCommand {
 /// A function that returns the value of a variable in the commands of a store file.
 pub(super) type FindVariable = fn(&Path, &str) -> Option<String>;
 
+/// A script with the values of its variables.
+struct Expanded<'a> {
+    script: String,
+    /// The inserted values, by the names of their variables.
+    values: BTreeMap<&'a str, String>,
+}
+
 impl HealingCommand {
     /// Runs the command, and says so.
     pub(super) fn run(&self, find_variable: FindVariable) -> Result<Vec<String>, String> {
         let failed = |why: String| format!("cannot {}: {why}", self.purpose);
-        let (script, values) = self.expanded(find_variable).map_err(failed)?;
+        let Expanded { script, values } = self.expanded(find_variable).map_err(failed)?;
         let mut shell = Command::new("/bin/sh");
         proxy_variables::bypass(
             shell.args(["-c", &script]).current_dir(self.store_file.with_file_name(".")),
         );
         runner::run_in_new_group_blocking(&mut shell.into(), TIMEOUT).map_err(|error| {
             // The command's output may repeat a value.
-            let hide = |text: String, (name, value): &(&str, String)| {
+            let hide = |text: String, (name, value): (&&str, &String)| {
                 text.replace(value, &format!("{{env:{name}}}"))
             };
             failed(values.iter().fold(error.to_string(), hide))
@@ -45,13 +53,10 @@ impl HealingCommand {
         Ok(vec![format!("ran the command to {}", self.purpose)])
     }
 
-    /// Returns the script with the values of its variables, and the names and values of those.
-    fn expanded(
-        &self,
-        find_variable: FindVariable,
-    ) -> Result<(String, Vec<(&str, String)>), String> {
+    fn expanded(&self, find_variable: FindVariable) -> Result<Expanded<'_>, String> {
         let mut pieces = self.script.split("{env:");
-        let (mut script, mut values) = (pieces.next().unwrap_or_default().to_owned(), Vec::new());
+        let (mut script, mut values) =
+            (pieces.next().unwrap_or_default().to_owned(), BTreeMap::new());
         for piece in pieces {
             let is_name = |name: &str| name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
             let Some((name, rest)) = piece.split_once('}').filter(|(name, _)| is_name(name)) else {
@@ -61,8 +66,8 @@ impl HealingCommand {
             let value = find_variable(&self.store_file, name).filter(|value| !value.is_empty());
             let value = value.ok_or_else(|| format!("run `export {name}=...` first"))?;
             script += &format!("{value}{rest}");
-            values.push((name, value));
+            values.insert(name, value);
         }
-        Ok((script, values))
+        Ok(Expanded { script, values })
     }
 }

@@ -563,7 +563,7 @@ impl Drop for CommandFaultInjector {
             match command.spawn() {
                 Ok(child) => children.push((endpoint.node, child)),
                 Err(error) => {
-                    report(&format!("cannot heal the faults of {}: {error}", endpoint.node))
+                    report(&format!("cannot heal the faults of {}: {error}", endpoint.node));
                 }
             }
         }

@@ -154,6 +154,15 @@ impl StoreFileCluster {
         let start = self.fill(start, endpoint, endpoints);
         script += &exec_server(&start).unwrap_or(start);
         let mut directory = self.directory.to_path_buf();
+        let project = directory.canonicalize()?;
+        let is_project =
+            |path: &PathBuf| project.join(path).canonicalize().is_ok_and(|real| real == project);
+        if self.file.private_directories.iter().any(is_project) {
+            return Err(io::Error::other(
+                "`private_directories` cannot include the store file's directory, which it would \
+                 hide; keep the data in `{data}`, or in a subdirectory",
+            ));
+        }
         if self.file.confines() && !hosts::has_namespaces() {
             directory = private_view::create(&directory, &scratch.join("view"))?;
             let own = &self.file.topology.node(endpoint.node).variables;

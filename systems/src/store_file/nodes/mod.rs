@@ -18,7 +18,7 @@ pub(crate) mod leader;
 pub(crate) mod namespaces;
 pub(crate) mod own_keys;
 #[cfg(target_os = "linux")]
-mod private_view;
+pub(super) mod private_view;
 #[cfg(target_os = "linux")]
 mod project;
 pub(crate) mod request_stats;

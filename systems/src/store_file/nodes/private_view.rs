@@ -10,6 +10,10 @@ const ENTRY_BYTES_MAX: u64 = 2 << 20;
 const TOTAL_BYTES_MAX: u64 = 16 << 20;
 /// The size that each file or directory counts at least, so that their number is limited too.
 const BLOCK_BYTES: u64 = 4_096;
+/// The large directories that nodes only read, or do not use.
+const READ_ONLY_DIRECTORIES: [&str; 5] = [".git", ".venv", "node_modules", "runs", "target"];
+/// The number of entries that a message names.
+const NAMED_ENTRIES_MAX: usize = 3;
 
 /// Creates a view of `directory` below `root`, unless that exists, and returns its path. The view has a
 /// copy of each small entry, and a symbolic link to each other. Its ancestors have links, for paths
@@ -44,6 +48,28 @@ pub(super) fn create(directory: &Path, root: &Path) -> io::Result<PathBuf> {
 pub(super) fn find(directory: &Path, root: &Path) -> Option<PathBuf> {
     let view = root.join(directory.canonicalize().ok()?.strip_prefix("/").ok()?);
     view.is_dir().then_some(view)
+}
+
+/// Returns a possible cause of a failed start, if a view of `directory` cannot have all its entries.
+pub(crate) fn describe_large_entries(directory: &Path) -> Option<String> {
+    let mut names = Vec::new();
+    for path in entries(directory).ok()? {
+        let name = path.file_name()?.to_string_lossy().into_owned();
+        if !READ_ONLY_DIRECTORIES.contains(&&*name) && size_within(&path, ENTRY_BYTES_MAX).is_none()
+        {
+            names.push(name);
+        }
+    }
+    names.truncate(NAMED_ENTRIES_MAX);
+    (!names.is_empty()).then(|| {
+        format!(
+            "without namespaces, a node has only a read-only link to what is over {} MiB in its \
+             project: {}. If that is the cause, keep its data in `{{data}}` or `$TMPDIR`, build its \
+             program first, or set `confine = false`",
+            ENTRY_BYTES_MAX >> 20,
+            names.join(", ")
+        )
+    })
 }
 
 fn entries(directory: &Path) -> io::Result<Vec<PathBuf>> {
