@@ -73,9 +73,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// line per action taken. Does nothing if the journal does not exist.
 ///
 /// # Errors
-/// Fails if the journal is unreadable or invalid, if it is not this user's, if the harness is still running, or if a resource
-/// cannot be cleaned up. In the last case the other resources are still cleaned up and the journal
-/// is kept.
+/// Fails if the journal is unreadable or invalid, if it is not this user's, if the harness is still
+/// running, or if a resource cannot be cleaned up. In the last case the other resources are still
+/// cleaned up and the journal is kept.
 #[doc(hidden)]
 pub fn heal(path: &Path) -> Result<Vec<String>, HealError> {
     heal_with(path, |_, name| std::env::var(name).ok())
@@ -93,14 +93,19 @@ pub fn heal_with(path: &Path, find_variable: FindVariable) -> Result<Vec<String>
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
         Err(error) => return Err(read(error)),
     };
-    // The lock also shows a harness in another PID namespace, and keeps two from healing at once.
-    let is_locked = matches!(file.try_lock(), Err(TryLockError::WouldBlock));
-    let text = io::read_to_string(&file).map_err(read)?;
-    let Some((header, resources)) = parse_journal(path, &text)? else { return Ok(Vec::new()) };
+    let mut text = io::read_to_string(&file).map_err(read)?;
+    let Some((header, _)) = parse_journal(path, &text)? else { return Ok(Vec::new()) };
     let is_same_boot = header.boot == identity::boot_id();
-    if is_locked || is_same_boot && header.harness.is_running() {
+    // The lock shows a harness in another PID namespace, and keeps two from healing at once. A process
+    // that a dead harness had just forked holds it too, until it executes its program.
+    let is_known_dead = is_same_boot && header.pid_namespace == identity::pid_namespace();
+    let patience = if is_known_dead { EXIT_TIMEOUT } else { Duration::ZERO };
+    if is_same_boot && header.harness.is_running() || !lock_within(&file, patience) {
         return Err(HealError::Alive { path: path.to_owned(), pid: header.harness.pid });
     }
+    // Whoever held the lock may have done some of the work.
+    text += &io::read_to_string(&file).map_err(read)?;
+    let Some((_, resources)) = parse_journal(path, &text)? else { return Ok(Vec::new()) };
     let here = Origin::of(&file).map_err(read)?;
     let has_faults = resources.values().any(|resource| matches!(resource, Resource::Fault(_)));
     if header.origin.as_ref().is_some_and(|origin| origin.host != here.host)
@@ -134,6 +139,18 @@ pub fn heal_with(path: &Path, find_variable: FindVariable) -> Result<Vec<String>
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(read(error)),
         _ => Ok(actions),
     }
+}
+
+/// Locks `file`. Returns `false` if another process holds the lock for longer than `patience`.
+fn lock_within(file: &File, patience: Duration) -> bool {
+    let started = Instant::now();
+    while matches!(file.try_lock(), Err(TryLockError::WouldBlock)) {
+        if started.elapsed() >= patience {
+            return false;
+        }
+        thread::sleep(POLL_INTERVAL);
+    }
+    true
 }
 
 /// Resources, by their numbers in a journal.

@@ -57,6 +57,11 @@ pub(super) fn boot_id() -> Option<String> {
     Some(name.trim().to_owned())
 }
 
+/// Returns the name of this process's PID namespace. Process ids mean nothing in another.
+pub(super) fn pid_namespace() -> Option<std::path::PathBuf> {
+    std::fs::read_link("/proc/self/ns/pid").ok()
+}
+
 #[cfg(target_os = "linux")]
 mod system {
     use std::io;

@@ -102,6 +102,7 @@ struct JournalHeader {
     /// The kernel's boot id, which changes at every reboot.
     boot: Option<String>,
     harness: Identity,
+    pid_namespace: Option<PathBuf>,
     /// Journals of earlier releases have none, and no faults.
     origin: Option<Origin>,
 }
@@ -151,8 +152,13 @@ impl CleanupJournal {
         let _ = file.lock();
         let (boot, origin) = (identity::boot_id(), Some(Origin::of(&file).map_err(failed)?));
         let file_state = JournalFile { file, last_number: 0, open: BTreeSet::new() };
-        let header =
-            JournalHeader { version: JOURNAL_VERSION, boot, harness: Identity::own(), origin };
+        let header = JournalHeader {
+            version: JOURNAL_VERSION,
+            boot,
+            harness: Identity::own(),
+            pid_namespace: identity::pid_namespace(),
+            origin,
+        };
         write_line(&file_state.file, &header).map_err(failed)?;
         Ok(CleanupJournal(Some(Arc::new(SharedJournal {
             path: path.clone(),
