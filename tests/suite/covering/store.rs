@@ -273,6 +273,7 @@ fn external_nodes(cell: &Cell, addresses: &str) -> String {
     let leak = if cell.is("secrets=planted") { secrets::LEAKING_COMMAND } else { "" };
     format!(
         r#"nodes = {addresses:?}
+disposable = true
 {tls}
 
 [faults]

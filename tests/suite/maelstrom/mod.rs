@@ -67,14 +67,17 @@ fn assert_only_the_buggy_node_fails(workload: &str, arguments: &str, why: &str) 
 #[ignore = "slow tier"]
 fn a_node_that_floods_the_network_or_its_log_ends_the_run() {
     let start = r#"
-import json, os, sys
+import glob, json, os, sys
 init = json.loads(input())
 say = lambda dest, body: print(json.dumps({"src": "n0", "dest": dest, "body": body}), flush=True)
 say(init["src"], {"type": "init_ok", "in_reply_to": init["body"]["msg_id"]})
 "#;
     for (flood, why) in [
         (r#"while True: say("n0", {"type": "x" * 1000000})"#, "n0 sends messages faster than"),
-        ("os.ftruncate(2, 2 << 30); sys.stdin.read()", "n0 wrote more than 1"),
+        (
+            "os.truncate(*glob.glob('runs/latest/nodes/*/log'), 2 << 30); sys.stdin.read()",
+            "n0 wrote more than 1",
+        ),
     ] {
         let Some(dir) = with_node(&format!("{start}{flood}")) else { return };
         let words = "maelstrom test -w echo --bin node.py --node-count 1 --time-limit 100";

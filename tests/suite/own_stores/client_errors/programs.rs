@@ -30,7 +30,8 @@ fn test_with_quirks(workload: &str, quirks: &str) -> Option<CommandOutput> {
     dir.write("client.py", include_str!("client.py"));
     let client = format!("{python} -S client.py {quirks}");
     let tables = if workload == "owned" { OWNED_LOCK } else { "" };
-    dir.write("store.toml", format!("nodes = {addresses:?}\nclient = {client:?}{tables}"));
+    let store = format!("nodes = {addresses:?}\ndisposable = true\nclient = {client:?}{tables}");
+    dir.write("store.toml", store);
     // A quirk needs only a few operations, so a run has time to spare even on a busy machine.
     let limit = if options.contains("--until-violation") { "2m" } else { "10s" };
     let timeout = if quirks.contains("hangs") || quirks.contains("invents") { "1s" } else { "20s" };

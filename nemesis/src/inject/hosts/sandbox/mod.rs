@@ -53,8 +53,13 @@ pub fn sandbox(program: &Path) -> Result<Command, HostsError> {
 /// Fails if a required tool is not installed.
 pub fn sandbox_with_user_ids(program: &Path) -> Result<Command, HostsError> {
     let options = ["--user", "--map-root-user", "--map-auto"];
-    let probe = Command::new(UNSHARE.find()?).args(options).arg("true").output();
-    let has_ids = probe.is_ok_and(|it| it.status.success());
+    let unshare = UNSHARE.find()?;
+    let works = |options: &[&str]| {
+        let probe = Command::new(&unshare).args(options).arg("true").output();
+        probe.is_ok_and(|output| output.status.success())
+    };
+    // If the namespace is refused, the child that `--map-auto` has forked never exits.
+    let has_ids = works(&options[..2]) && works(&options);
     unshare_command(&options[..2 + usize::from(has_ids)], program)
 }
 
