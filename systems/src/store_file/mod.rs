@@ -614,6 +614,7 @@ impl StoreFileDefinition {
         #[cfg(target_os = "linux")]
         if self.file.confines()
             && !rashomon_nemesis::hosts::has_namespaces()
+            && std::error::Error::source(&error).is_none()
             && !error.to_string().contains("confine = false")
             && let Some(cause) = nodes::private_view::describe_large_entries(&self.directory)
         {

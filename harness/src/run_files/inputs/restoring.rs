@@ -256,13 +256,14 @@ impl Restorer<'_> {
                 continue;
             };
             restored.store = store;
-            let is_comparable =
-                original.is_file() && (file.copy.is_some() || file.checksum.is_some());
-            if is_comparable && !manifest.is_unchanged(file, &original, inputs_dir) {
+            if original.is_file() && !manifest.is_unchanged(file, &original, inputs_dir) {
                 let original = original.display();
                 restored.warnings.push(match file.copy {
                     Some(_) => format!(
                         "{original} has changed; the copy saved with the original run is used"
+                    ),
+                    None if file.checksum.is_none() => format!(
+                        "{original} was not saved because other users could not read it; the current version is used"
                     ),
                     None => {
                         format!("{original} has changed, and the original run saved no copy of it")

@@ -153,7 +153,8 @@ pub(super) fn credentials_in_command(command: &str) -> impl Iterator<Item = &str
     const VALUE: &str = r#"([^\s"'`\\;&-][^\s"'`\\;&]*)"#;
     static OPTION: LazyLock<Regex> = LazyLock::new(|| {
         // Other names, such as `--tls-key`, often take a path.
-        let name = format!(r"[\w-]*(?i-u:{}|api[-_]key|token)", PASSWORD_ENDINGS.join("|"));
+        const SEPARATED: &str = "api[-_]key|master[-_]auth|pass[-_]phrase|require[-_]pass";
+        let name = format!(r"[\w-]*(?i-u:{}|{SEPARATED}|token)", PASSWORD_ENDINGS.join("|"));
         let pattern = format!(r#"(?:(--{name}) +|({name})=)["']?{VALUE}"#);
         Regex::new(&pattern).expect("the pattern is valid")
     });
@@ -260,6 +261,7 @@ mod tests {
         for command in [
             "db --password made-up",
             "db --api-key=made-up",
+            "db --master-auth made-up",
             "db --env PGPASSWORD=made-up",
             "db --set auth.password=made-up",
             "db --dsn 'password=made-up host=db'",

@@ -6,7 +6,6 @@ use std::process::ExitStatus;
 use rashomon_checker::verdict::{Finding, FindingKind};
 use rashomon_harness::facts::ProcessExit;
 use rashomon_harness::logs::fatal::Fatal;
-use rashomon_harness::system::redaction::redact;
 use rustix::process::Signal;
 
 use super::{Pattern, log};
@@ -22,7 +21,7 @@ pub(crate) fn fatal_report(log: &[u8]) -> Option<Fatal> {
 }
 
 fn quoting(message: &str, line: &str) -> String {
-    format!("{message}: {}", String::from_iter(redact(line).chars().take(MAX_MESSAGE_QUOTE_CHARS)))
+    format!("{message}: {}", log::shorten(line, MAX_MESSAGE_QUOTE_CHARS))
 }
 
 /// Creates a finding that quotes the fatal error in `log`, or else has its last lines as details.

@@ -154,10 +154,22 @@ pub(super) fn last_lines(text: &[u8]) -> Vec<String> {
 
 pub(crate) fn lines(text: &[u8]) -> impl DoubleEndedIterator<Item = String> {
     let lines = text.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii_end);
-    // The start of a secret would no longer be recognised.
-    let shorten =
-        |line| redact(&String::from_utf8_lossy(line)).chars().take(MAX_QUOTED_CHARS).collect();
-    lines.filter(|line| !line.is_empty()).map(shorten)
+    lines
+        .filter(|line| !line.is_empty())
+        .map(|line| shorten(&String::from_utf8_lossy(line), MAX_QUOTED_CHARS))
+}
+
+/// Returns at most the first `limit` characters of `line`. It does not end inside a secret, whose start
+/// would no longer be recognised.
+pub(super) fn shorten(line: &str, limit: usize) -> String {
+    let mut start: String = line.chars().take(limit).collect();
+    if start.len() < line.len() {
+        let redacted = redact(line);
+        while !redacted.starts_with(&redact(&start)) {
+            start.pop();
+        }
+    }
+    start
 }
 
 #[cfg(test)]
@@ -165,6 +177,14 @@ mod tests {
     use std::io::Write;
 
     use super::*;
+
+    #[test]
+    fn a_shortened_line_has_all_of_a_secret_or_none() {
+        rashomon_harness::system::redaction::register("PHRASE", "correct-horse-battery").unwrap();
+        let line = "login correct-horse-battery failed";
+        assert_eq!(shorten(line, 20), "login ");
+        assert_eq!(shorten(line, 29), "login correct-horse-battery f");
+    }
 
     #[test]
     fn the_cursor_returns_each_complete_line_once_and_skips_excess_output() {
