@@ -48,7 +48,6 @@
 // The modules other than `prelude` are internal. ARCHITECTURE.md describes them.
 pub mod cli;
 pub mod compare;
-mod deprecated;
 pub mod doctor;
 pub mod exit;
 pub mod home;
@@ -62,9 +61,3 @@ use rashomon_campaign::{output, runner as campaign_runner};
 
 #[doc(inline)]
 pub use rashomon_campaign::{Network, Session, Test, virtual_std};
-
-#[doc(hidden)]
-#[allow(deprecated)]
-pub use deprecated::{
-    campaign, client, contract, growing, monitor, report, sim, snapshot, target, trace, workload,
-};

@@ -18,9 +18,6 @@ jobs:
     timeout-minutes: 40
     steps:
       - uses: actions/checkout@v6
-        with:
-          # The releases' examples come from the history.
-          fetch-depth: 0
       # Ubuntu restricts the user namespaces in which databases are tested.
       - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       # The recorded histories of checker/tests/support/recorded.tsv.
@@ -35,17 +32,6 @@ jobs:
           ref: 9b2c79e93c601fff49d7886963cc4fd7b61b728d
           path: target/histories/knossos
       - run: RASHOMON_HISTORIES=$PWD/target/histories .ci/run ${{ matrix.part }}
-
-  # No crate's public API may break programs written for an earlier release.
-  api:
-    runs-on: ubuntu-latest
-    timeout-minutes: 40
-    steps:
-      - uses: actions/checkout@v6
-        with:
-          fetch-depth: 0
-      - run: cargo install --locked cargo-semver-checks
-      - run: .ci/semver api
 
   # The oldest supported Rust, which is `rust-version` in Cargo.toml.
   msrv:

@@ -120,7 +120,6 @@
 pub mod collections;
 mod common;
 pub mod consistency;
-mod deprecated;
 mod engines;
 pub mod explain;
 pub mod history;
@@ -137,8 +136,6 @@ mod verifier;
 #[doc(hidden)]
 pub use common::{sort, text};
 
-#[doc(hidden)]
-pub use deprecated::root::*;
 pub use explain::{Cause, Explanation};
 pub use history::History;
 pub use linearizability::{Bound, Options, Verdict, Witness, certify, check};

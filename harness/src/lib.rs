@@ -40,10 +40,8 @@
 //! | `search` | many runs: campaigns, hunts, comparisons, and the grouping of their violations |
 //! | `logs`, `text` | the nodes' log lines, and formatting |
 //! | `facts` | the facts that stored runs hold only as text |
-//! | `deprecated` | the names of earlier releases |
 
 pub mod client;
-pub mod deprecated;
 pub mod embedded;
 #[doc(hidden)]
 pub mod facts;
@@ -67,9 +65,6 @@ pub mod workload;
 pub use rashomon_checker::verdict::guarantees;
 #[doc(hidden)]
 pub use rashomon_checker::verdict::{isolation, subject};
-
-#[doc(hidden)]
-pub use crate::deprecated::renamed::root::*;
 
 // For the other crates of this workspace.
 #[doc(hidden)]

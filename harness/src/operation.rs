@@ -21,9 +21,6 @@ use std::sync::Arc;
 use rashomon_checker::history::Value;
 use rashomon_nemesis::Node;
 
-#[doc(hidden)]
-pub use crate::deprecated::renamed::operation::*;
-
 /// One operation that a client is to perform.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Operation {

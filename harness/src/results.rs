@@ -20,8 +20,6 @@ use crate::run_files::format1;
 use crate::text::figures::{count, many};
 
 #[doc(hidden)]
-pub use crate::deprecated::renamed::results::*;
-#[doc(hidden)]
 pub use crate::facts::{
     CAVEAT_PREFIX, DIFFERENCES_NOTE, NODE_DATA_NOTE, SERVICES_NOTE, SETTINGS_NOTE,
 };

@@ -27,9 +27,7 @@
 //! | `random` | generates schedules |
 //! | `inject` | executes actions on real networks, clocks, disks and processes |
 //! | `os` | child processes, and the journal from which [`heal`] cleans up |
-//! | `deprecated` | the names of earlier releases |
 
-mod deprecated;
 mod inject;
 mod language;
 mod os;
@@ -39,10 +37,6 @@ mod random;
 #[doc(hidden)]
 pub use inject::hosts;
 
-#[allow(deprecated, reason = "the deprecated type must stay exported")]
-pub use deprecated::mutate::Breeder;
-#[doc(hidden)]
-pub use deprecated::*;
 #[cfg(target_os = "linux")]
 pub use inject::clock::{ClockError, ProcessClock};
 #[cfg(target_os = "linux")]

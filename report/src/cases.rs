@@ -3,7 +3,6 @@
 
 use std::fmt::Write;
 
-pub use crate::deprecated::cases::*;
 use crate::document::escape::escape_xml;
 use crate::document::{Block, Column, Table, to_markdown};
 

@@ -14,8 +14,6 @@ use serde::{Deserialize, Serialize};
 use crate::campaign::{sentence, short};
 use crate::document::{Block, Column, Table, Text, to_plain_text};
 
-pub use crate::deprecated::home::*;
-
 /// Status of a test run in the index of runs: still running, aborted, or finished with a verdict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]

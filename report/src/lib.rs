@@ -24,12 +24,10 @@
 //! | `summary`, `campaign`, `hunt`, `comparison` | the results of many runs |
 //! | `finding`, `cases`, `home` | bug reports, results for CI, and the list of runs |
 //! | `topics`, `wording` | the glossary, and the sentences that all formats share |
-//! | `deprecated` | the names of earlier releases |
 
 pub mod campaign;
 pub mod cases;
 pub mod comparison;
-mod deprecated;
 pub mod document;
 pub mod finding;
 pub mod home;
@@ -49,8 +47,6 @@ use rashomon_harness::run::FINAL_READERS;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::version::Versioned;
 
-#[doc(hidden)]
-pub use deprecated::properties;
 #[doc(hidden)]
 pub use wording::known;
 

@@ -39,9 +39,7 @@
 //! | `output`, [`verdict`] | what a run records, and its check |
 //! | `search` | runs many seeds, and minimises and replays scenarios |
 //! | `labs` | the Raft tests of MIT's distributed systems course |
-//! | `deprecated` | the names of earlier releases |
 
-pub mod deprecated;
 mod faults;
 #[cfg(any(test, feature = "labs"))]
 pub mod labs;
@@ -76,9 +74,6 @@ pub use scenario::value_encoding::Values;
 pub use system::{Simulated, Stores, Subject};
 pub use world::network::Traffic;
 pub use world::{FaultStats, TimeRange};
-
-#[doc(hidden)]
-pub use crate::deprecated::root::*;
 
 // For the other crates of this workspace.
 #[doc(hidden)]

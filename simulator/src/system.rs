@@ -20,8 +20,6 @@ use crate::faults::random_faults::RandomFault;
 use crate::output::recorded::{RecordOptions, Recorded};
 use crate::search::checkpoints::Checkpoints;
 
-pub use crate::deprecated::system::*;
-
 /// A system that scenarios can run against.
 pub trait Simulated: Sync {
     /// Returns the capabilities of the system called `name` for a cluster of `nodes` nodes.

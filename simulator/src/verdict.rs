@@ -25,8 +25,6 @@ use super::{RecordOptions, Recorded, Scenario, Settings, TimeRange, Tuning};
 use crate::output::labels;
 
 #[doc(hidden)]
-pub use crate::deprecated::verdict::*;
-#[doc(hidden)]
 pub use crate::world::crashes::without_environment_crashes;
 
 /// The reason why a run has no verdict.

@@ -17,8 +17,6 @@ use rashomon_simulator::system::{Stores, probe_plan};
 use rashomon_simulator::verdict::{CheckedRun, run_tuned_plan};
 use rashomon_simulator::{Tuning, pool};
 
-pub use crate::deprecated::compare::*;
-
 /// The files in a comparison's directory.
 pub(crate) const DATA_FILE: &str = "comparison.json";
 pub(crate) const PAGE_FILE: &str = "comparison.html";

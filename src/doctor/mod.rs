@@ -30,8 +30,6 @@ pub(crate) use user_namespaces::apparmor_profile;
 #[cfg(target_os = "linux")]
 pub(crate) use {network_probes::describe_protection, user_namespaces::check_namespaces};
 
-pub use crate::deprecated::renamed::doctor::*;
-
 /// The label of the report about what only namespaces allow. It is present only if they are missing.
 pub(crate) const MOUNTS: &str = "images, Compose files, host names";
 

@@ -32,8 +32,6 @@ use super::summaries;
 use crate::compare::DATA_FILE;
 use crate::output::OutputKind;
 
-pub use crate::deprecated::renamed::index::*;
-
 /// File name of the index.
 const INDEX_FILE: &str = "index.json";
 

@@ -31,8 +31,6 @@ use serde::Serialize;
 
 use seed_search::{SeedSearchLimits, SeedSearchResult, find_lowest_failing_seed};
 
-pub use crate::deprecated::renamed::zoo::*;
-
 /// Limits on the search for one planted bug.
 #[derive(Clone, Copy, Debug)]
 pub struct SearchLimits {

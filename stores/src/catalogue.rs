@@ -9,8 +9,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::{eventual, paxos, raft};
 
-pub use crate::deprecated::catalogue::*;
-
 /// A store that a node can run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]

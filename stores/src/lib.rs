@@ -26,14 +26,12 @@
 //! | [`witness`], `invariants` | what the simulator checks inside the nodes |
 //! | `clock`, `observe` | logical clocks, traces and consistent snapshots |
 //! | `catalogue`, `tuning`, `planted` | the stores by name, their random settings, and the marker of planted bugs |
-//! | `deprecated` | the names of earlier releases |
 
 #[macro_use]
 mod planted;
 
 pub mod catalogue;
 pub mod clock;
-mod deprecated;
 pub mod eventual;
 pub mod invariants;
 pub mod kv;

@@ -9,9 +9,6 @@ use crate::replica::{NodeId, Replica, RequestId, Slot};
 use rustc_hash::FxHashMap;
 use serde::Serialize;
 
-#[doc(hidden)]
-pub use crate::deprecated::witness::*;
-
 /// An invariant violation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct InvariantViolation {

@@ -20,7 +20,6 @@
 //! | `store_file` | stores that a TOML or Compose file describes |
 //! | `maelstrom` | Maelstrom's nodes |
 //! | `client`, `cluster`, `programs` | what these share: connections, starting and watching nodes, and the user's programs |
-//! | `deprecated` | the names of earlier releases |
 
 // Some of the shared code is unused unless all databases are enabled, which need Linux.
 #![cfg_attr(not(all(feature = "databases", target_os = "linux")), allow(dead_code, unused_imports))]
@@ -29,7 +28,6 @@ pub mod builtin;
 mod client;
 mod cluster;
 mod databases;
-mod deprecated;
 pub mod maelstrom;
 mod programs;
 mod store_file;
@@ -38,8 +36,6 @@ use std::sync::Arc;
 
 use rashomon_harness::system::System;
 
-#[doc(hidden)]
-pub use crate::deprecated::root::*;
 #[doc(no_inline)]
 pub use rashomon_harness::embedded;
 #[cfg(feature = "schema")]

@@ -53,8 +53,6 @@ use crate::model::{Model, NilRead};
 use hierarchy::{ConsistencyModel, HierarchyChecker, regular};
 use objects::{DataType, ObjectsByKey};
 
-#[doc(hidden)]
-pub use crate::deprecated::consistency::*;
 pub use clocks::Clocks;
 #[doc(hidden)]
 pub use hierarchy::atomicity::{self, Atomicity, Bounds};

@@ -30,8 +30,6 @@ use crate::model::objects::kv::found_nothing;
 use crate::model::objects::kv::results::meaning_of;
 use crate::model::{Call, Part, Specification};
 
-#[doc(hidden)]
-pub use crate::deprecated::explain::*;
 pub use crate::model::cause::{Case, Cause, Evidence, ProvenCause, Role};
 pub use crate::model::record::OperationRecord;
 pub use graph::{ConflictGraph, Node, Relation, precedence};

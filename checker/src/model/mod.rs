@@ -35,8 +35,6 @@ use cause::{Case, ProvenCause};
 use problem::{Algorithms, Engine, Problem};
 use record::OperationRecord;
 
-#[doc(hidden)]
-pub use crate::deprecated::model::*;
 #[cfg(feature = "program")]
 pub use crate::program::model::ModelProgram;
 pub use built_in::{Model, NilRead, ParseModelError};

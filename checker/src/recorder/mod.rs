@@ -27,8 +27,6 @@ use serde::Serialize;
 use crate::model::SequentialModel;
 use finished_keys::FinishedKeys;
 
-#[doc(hidden)]
-pub use crate::deprecated::recorder::*;
 pub use guarantees::UntypedOp;
 pub use json::TypedError;
 pub use replay::Tested;

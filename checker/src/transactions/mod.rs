@@ -36,8 +36,6 @@ mod solver;
 pub(crate) mod versions;
 mod violation;
 
-#[doc(hidden)]
-pub use crate::deprecated::transactions::*;
 pub use crate::verifier::transactions::{Contradiction, verify};
 pub use anomaly::Anomaly;
 pub use check::check;

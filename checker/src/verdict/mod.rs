@@ -40,8 +40,6 @@ pub use check::isolation;
 pub use input::subject;
 
 #[doc(hidden)]
-pub use crate::deprecated::verdict::*;
-#[doc(hidden)]
 pub use check::etcd_report::etcd_report_files;
 #[doc(hidden)]
 pub use check::self_checked::SELF_CHECKED;

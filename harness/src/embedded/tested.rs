@@ -53,29 +53,6 @@ impl<E: Embedded> TestedStore<E> {
         let run = VirtualRun { pace: Pace::Fast, recovery_timeout: None, has_full_logs: true };
         TestedStore { store: InProcess::default(), settings, simulation: None, run }
     }
-
-    /// Returns a system that runs in real time.
-    #[deprecated(note = "use `new`")]
-    pub fn live(command: Command) -> Self {
-        let properties = Properties::default();
-        Self::new(TestSettings { command, properties, has_virtual_time: false, prints_logs: false })
-    }
-
-    /// Returns a system that runs in virtual time.
-    #[deprecated(note = "use `new`")]
-    #[expect(deprecated)]
-    pub fn simulated(command: Command, recovery_timeout: Option<Duration>) -> Self {
-        let mut store = Self::live(command);
-        store.settings.has_virtual_time = true;
-        store.run.recovery_timeout = recovery_timeout;
-        store
-    }
-
-    /// Returns `None`, because the system has not repeated the violation of any seed.
-    #[deprecated(note = "`rashomon::Test` repeats violations")]
-    pub fn end_campaign(&self, _seed: u64) -> Option<String> {
-        None
-    }
 }
 
 impl<E: Embedded> VirtualTime for TestedStore<E> {
@@ -175,10 +152,6 @@ impl<E: Embedded> System for TestedStore<E> {
 
     fn has_virtual_time(&self) -> bool {
         self.settings.has_virtual_time
-    }
-
-    fn simulate(&self, plan: &Plan, directory: &RunDir) -> Option<Result<Finished, RunnerError>> {
-        self.has_virtual_time().then(|| self.run(plan, directory, self.run))
     }
 
     fn start<'a>(

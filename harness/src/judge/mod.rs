@@ -55,9 +55,6 @@ pub use long_runs::Digest;
 #[doc(hidden)]
 pub use violation::{FIRST_START, MAJORITY_STALLED, TERM_WENT_BACK};
 
-#[doc(hidden)]
-pub use crate::deprecated::renamed::judge::*;
-
 /// A checked run: its results and its history.
 #[derive(Debug)]
 pub struct Judged {

@@ -78,8 +78,6 @@ pub(crate) use recovery::{LateWriteOutcome, RecoveryBlocker};
 use recovery::{LateWrites, PhaseEvent, RunPhase};
 
 #[doc(hidden)]
-pub use crate::deprecated::renamed::run::*;
-#[doc(hidden)]
 pub use crate::facts::{NO_LONGER_HAS, STILL_HAS_IT, reports_missing_data};
 #[doc(hidden)]
 pub use crate::live_run::late_writes::ObservedDelays;

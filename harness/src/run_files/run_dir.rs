@@ -9,9 +9,6 @@ use rashomon_checker::history::Rotated;
 
 use crate::plan::{Plan, split_store_name};
 
-#[doc(hidden)]
-pub use crate::deprecated::renamed::run_dir::*;
-
 /// Name of the subdirectory of a run that holds node traces.
 #[doc(hidden)]
 pub const TRACES: &str = "trace";

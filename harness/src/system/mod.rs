@@ -29,7 +29,7 @@ use crate::plan::{Hosting, MissingOperation, Plan};
 use crate::run::inputs::Inputs;
 use crate::run::orders::{Member, Reply, Task};
 use crate::run::run_dir::RunDir;
-use crate::run::{Finished, PROGRESS_TIMEOUT, RunnerError};
+use crate::run::PROGRESS_TIMEOUT;
 use crate::workload::{Generator, WorkloadName};
 
 #[doc(hidden)]
@@ -334,13 +334,6 @@ pub trait System: Send + Sync {
     #[doc(hidden)]
     fn has_virtual_time(&self) -> bool {
         false
-    }
-
-    /// Executes and checks `plan`, if the system has [virtual time](Self::has_virtual_time), which
-    /// needs a runtime of its own.
-    #[doc(hidden)]
-    fn simulate(&self, _plan: &Plan, _directory: &RunDir) -> Option<Result<Finished, RunnerError>> {
-        None
     }
 
     /// Starts the nodes and waits until they serve requests. Dropping the future stops any that

@@ -36,9 +36,6 @@ pub use keys::Keys;
 pub use maelstrom::generator as maelstrom_generator;
 pub use name::{UnknownWorkload, WorkloadName};
 
-#[doc(hidden)]
-pub use crate::deprecated::renamed::workload::*;
-
 /// All built-in workloads, except those in [`MAELSTROM_ONLY`].
 #[doc(hidden)]
 pub static ALL: &[Workload] = &[

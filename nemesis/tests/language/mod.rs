@@ -1,6 +1,5 @@
 //! Tests of parsing, printing, resolving and generating faults and schedules.
 
-mod mutate;
 mod plan;
 mod strategies;
 

@@ -20,8 +20,6 @@ use rashomon_harness::results::VerdictKind;
 use crate::document::Cell;
 use crate::terminal::{Detail, Ink, Look, Styled};
 
-pub use crate::deprecated::comparison::*;
-
 /// Formats a comparison with all details, without colours or wrapping.
 pub fn print(comparison: &Comparison) -> String {
     format_comparison(comparison, &Look { detail: Detail::Verbose, ..Look::default() }).into_ansi()

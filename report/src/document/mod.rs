@@ -31,8 +31,6 @@ pub use table::{Cell, Column, Table};
 pub use terminal::{to_plain_text, to_styled};
 pub use text::Text;
 
-pub use crate::deprecated::document::*;
-
 /// A part of a document that starts on a new line.
 #[derive(Clone, Debug)]
 pub enum Block {

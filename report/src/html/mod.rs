@@ -36,8 +36,6 @@ use frame::{verdict_class_and_icon, write_page_start};
 pub use timeline::operations::Operations;
 pub use timeline::process_stride::stride;
 
-pub use crate::deprecated::hunt_page as hunt;
-
 use crate::document::escape::{escape_html, percent_encode, prose_html};
 use crate::document::html::with_glossary_tooltip;
 use rashomon_checker::Explanation;

@@ -13,8 +13,6 @@ use rashomon_harness::hunt::Summary;
 pub use view::other_violations;
 pub use view::{FindRun, NOT_CLAIMED, reproduction_text, view};
 
-pub use crate::deprecated::hunt::*;
-
 /// Says what the hunt found.
 fn headline(summary: &Summary) -> String {
     let runs = many(summary.counts.runs() as usize, "run");

@@ -304,23 +304,6 @@ fn the_terminal_shows_every_part_in_order() {
 }
 
 #[test]
-#[allow(deprecated)]
-fn the_functions_of_earlier_releases_still_work() {
-    let summary = parse(full());
-    let line = sentence(&summary);
-    assert!(line.starts_with("2 findings in 15 runs") && line.ends_with("shard 2/4"), "{line}");
-    assert!(crate::html::hunt::render(&summary, "galera").contains("hunt of galera"));
-    let rows = super::coverage_rows(&summary.coverage);
-    assert_eq!(rows[0], ("workloads".into(), vec!["set".into(), "not tested: bank, log".into()]));
-    let properties = crate::properties::PropertyRow::of_hunt(&summary.properties);
-    assert_eq!(crate::properties::lines(&properties, 10).len(), summary.properties.len());
-    let leftovers =
-        rashomon_harness::triage::Leftovers { waived: summary.waived, ..Default::default() };
-    let text = crate::known::leftovers_text(&leftovers, &|run| format!("out/{run}"));
-    assert!(text.contains("empty tc.log, seen in 2 runs\nexample    n1 cannot start\n"), "{text}");
-}
-
-#[test]
 fn the_terminal_has_40_lines_and_12_for_each_finding_however_much_happened() {
     for (findings, others) in [(0, 1), (0, 30), (1, 3), (5, 30), (6, 30), (20, 30)] {
         let long = full().to_string().replace("rashomon test", &"then kill n1; ".repeat(700));

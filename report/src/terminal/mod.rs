@@ -38,8 +38,6 @@ pub use proof::{
 pub use rashomon_checker::text::one_line;
 
 #[doc(hidden)]
-pub use crate::deprecated::terminal::*;
-#[doc(hidden)]
 pub use crate::document::Styled;
 pub use crate::document::look::{Detail, Ink, Look};
 

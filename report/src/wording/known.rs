@@ -4,8 +4,6 @@ use rashomon_harness::triage::Leftovers;
 
 use crate::document::{Block, Row, to_plain_text};
 
-pub use crate::deprecated::known::*;
-
 /// Returns the row with a violation's `entry` for a file of known issues.
 fn entry_row(entry: &str) -> Row {
     Row::lines("--known", entry.lines())

@@ -19,8 +19,6 @@ use rand_chacha::ChaCha8Rng;
 use rashomon_nemesis::{FaultKind, FaultKinds, TextDuration};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-pub use crate::deprecated::random_faults::*;
-
 /// A fault that affects one node at random times.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RandomFault {

@@ -35,8 +35,6 @@ use environment::{Environment, random_kinds, scheduled_kinds};
 
 pub use file::ScenarioFile;
 
-pub use crate::deprecated::scenario::*;
-
 /// The complete description of a simulated run. It is stored as TOML; see `docs/sim.md`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]

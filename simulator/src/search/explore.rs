@@ -23,9 +23,6 @@ use rashomon_harness::results::VerdictKind;
 use rashomon_harness::run::fault_log::CRASH;
 use rashomon_harness::triage::Line;
 
-#[doc(hidden)]
-pub use crate::deprecated::explore::*;
-
 /// Test coverage, summed over seeds.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[doc(hidden)]

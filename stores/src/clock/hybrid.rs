@@ -12,8 +12,6 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-pub use crate::deprecated::clock_hybrid::*;
-
 /// A hybrid timestamp, ordered by physical time and then by counter. Its text form is
 /// `NANOSECONDS.COUNTER`.
 #[derive(

@@ -15,8 +15,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::replica::NodeId;
 
-pub use crate::deprecated::clock_vector::*;
-
 /// A vector clock: the number of known events per node, with 0 for absent nodes. Vectors are
 /// partially ordered component-wise.
 ///

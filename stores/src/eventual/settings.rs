@@ -7,8 +7,6 @@ use std::str::FromStr;
 
 use crate::catalogue::UnknownName;
 
-pub use crate::deprecated::eventual_settings::*;
-
 /// The conflict resolution policy for concurrent writes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Conflicts {

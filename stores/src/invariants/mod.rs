@@ -39,8 +39,6 @@ use read_safety::ReadSafety;
 use snapshot_safety::SnapshotSafety;
 use state_machine_safety::StateMachineSafety;
 
-pub use crate::deprecated::invariants::*;
-
 /// The invariant checker for Raft.
 #[derive(Clone, Debug, Default)]
 pub struct RaftInvariants {

@@ -23,8 +23,6 @@ pub use session::{Lookup, SESSIONS_MAX, Session, Sessions};
 pub use transaction::{STEPS_MAX, Step, Transaction, View};
 pub use value::Value;
 
-pub use crate::deprecated::kv::*;
-
 /// Maximum size in bytes that a value can reach through appends; see [`Value::size`].
 #[doc(hidden)]
 pub const APPENDED_MAX: usize = 1 << 20;

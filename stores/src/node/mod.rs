@@ -57,8 +57,6 @@ pub use trace_file::TraceError;
 #[doc(hidden)]
 pub use volatile_file::declare_data_temporary;
 
-pub use crate::deprecated::node::*;
-
 use crate::catalogue::Store;
 use crate::eventual::Eventual;
 use crate::observe::Observer;

@@ -32,8 +32,6 @@ use super::transport::{DecodeFrameFn, TrafficCounters};
 use crate::kv::{self, Command, Op, Output, Rejection, Session, Value};
 use crate::replica::{NodeId, Refusal, Request, Status};
 
-pub use crate::deprecated::node_server::*;
-
 /// Maximum key length, in bytes.
 pub const KEY_MAX: usize = 256;
 

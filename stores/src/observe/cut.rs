@@ -6,8 +6,6 @@ use std::collections::BTreeMap;
 use super::snapshot::{InChannel, Part};
 use crate::replica::{Effects, Input, NodeId, Replica, Time};
 
-pub use crate::deprecated::observe_cut::*;
-
 /// A consistent global state: each node's state, and the messages in flight between them.
 #[derive(Clone, Debug)]
 pub struct Cut<S, M> {

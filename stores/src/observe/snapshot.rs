@@ -34,8 +34,6 @@ use super::mutants::Bug;
 use crate::clock::vector::Vector;
 use crate::replica::{NodeId, Time};
 
-pub use crate::deprecated::observe_snapshot::*;
-
 /// Maximum number of missing sequence numbers tracked per link; older gaps count as lost messages.
 const MISSING_MESSAGES_MAX: usize = 1024;
 

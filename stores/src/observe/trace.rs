@@ -20,8 +20,6 @@ use serde::{Deserialize, Serialize};
 use crate::clock::vector::Vector;
 use crate::replica::{NodeId, RequestId, Ticket, Time};
 
-pub use crate::deprecated::observe_trace::*;
-
 /// Maximum length of an event's text in bytes. Longer text is truncated, and `...` is appended.
 pub const TEXT_MAX: usize = 120;
 

@@ -11,8 +11,6 @@ use super::membership::Configuration;
 use crate::kv::{Command, Key, Register};
 use crate::replica::{NodeId, Reply};
 
-pub use crate::deprecated::paxos_message::*;
-
 /// The sequence number of a cluster configuration; see `membership`.
 pub type Epoch = u64;
 

@@ -13,8 +13,6 @@ use super::snapshot::Snapshot;
 use crate::kv;
 use crate::replica::{NodeId, RecoverError, Slot, Write};
 
-pub use crate::deprecated::raft_log::*;
-
 /// A term: Raft's logical clock (§3.3).
 pub type Term = u64;
 

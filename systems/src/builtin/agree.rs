@@ -8,8 +8,6 @@ use rashomon_harness::system::Unsettled;
 use rashomon_nemesis::Node;
 use rashomon_stores::replica::{NodeId, Role, Status};
 
-pub use crate::deprecated::builtin_agree::*;
-
 /// Checks that every node has reported its status, and that all agree on the leader, the commit
 /// index and the data.
 ///

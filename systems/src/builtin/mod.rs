@@ -40,9 +40,6 @@ use crate::SystemEntry;
 pub use cluster::{address_file, live_config};
 pub use custom_core::CustomCore;
 
-#[doc(hidden)]
-pub use crate::deprecated::builtin::*;
-
 /// The built-in Raft store.
 #[doc(hidden)]
 pub const RAFT: SystemEntry = SystemEntry {

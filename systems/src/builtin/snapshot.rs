@@ -16,8 +16,6 @@ use serde::de::DeserializeOwned;
 use super::address_file;
 use rashomon_harness::run::run_dir::RunDir;
 
-pub use crate::deprecated::builtin_snapshot::*;
-
 /// Timeout of one HTTP request.
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// Interval between polls for each node's part of the snapshot.

@@ -14,8 +14,6 @@ use rashomon_stores::kv::{self, Step};
 
 use super::request::{history_value, store_value};
 
-pub use crate::deprecated::builtin_transactions::*;
-
 /// Returns the transaction steps of `operation`, or `None` if it is a single-key operation or has
 /// an unsupported step.
 pub(super) fn steps(operation: &Operation) -> Option<Vec<Step>> {

@@ -76,8 +76,6 @@ use nodes::node_names::NodeNames;
 use nodes::process_faults::Outages;
 use nodes::processes::{NodeIncidents, NodeProcesses};
 
-pub use crate::deprecated::maelstrom::*;
-
 /// The registry entry for Maelstrom nodes.
 pub(crate) const MAELSTROM: SystemEntry = SystemEntry {
     name: "maelstrom",

@@ -1,5 +1,5 @@
 //! The store files among each release's examples still load. `examples/RELEASE` has those that
-//! the release added or changed. `.ci/semver examples` compiles its Rust examples.
+//! the release added or changed.
 
 use rashomon_harness::plan::Request;
 

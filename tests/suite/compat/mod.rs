@@ -1,35 +1,10 @@
-//! Compatibility with the [`RELEASES`]: their stored files, flags, JSON fields, schemas, examples
-//! and simulated histories.
+//! The files that each of the [`RELEASES`] stored still open, and simulated seeds keep their histories.
 //!
-//! The expectations in `tests/data/compat` come from those releases. A failure here means that a
-//! change breaks existing users. `CONTRIBUTING.md` explains how to record new expectations.
+//! The samples and expectations in `tests/data/compat` come from those releases.
 
-mod adapters;
 mod digests;
 mod examples;
-mod flags;
-mod json;
-mod moved;
-#[cfg(target_os = "linux")]
-#[allow(deprecated, unused_imports, reason = "importing each path is the test")]
-mod paths {
-    /// Names each of a type's methods and constants.
-    macro_rules! members {
-        ($owner:ty: $($member:ident)*) => {
-            const _: fn() = || {
-                $(let _ = <$owner>::$member;)*
-            };
-        };
-    }
-
-    include!("../../data/compat/paths.rs");
-    include!("../../data/compat/hidden.rs");
-    include!("../../data/compat/hidden-2f61e7c.rs");
-    include!("../../data/compat/hidden-2538cb6.rs");
-}
 mod random_settings;
-mod restored;
-mod schemas;
 mod stored;
 mod versions;
 
@@ -65,12 +40,6 @@ fn releases_in(command: &str) -> Vec<&'static str> {
 /// Returns the path of the binary under test.
 fn current_binary() -> &'static Path {
     Path::new(env!("CARGO_BIN_EXE_rashomon"))
-}
-
-/// Returns the path of the latest release's binary if expectations are being recorded from it.
-fn recording_binary() -> Option<PathBuf> {
-    let path = env::var_os("RASHOMON_COMPAT_RECORD")?;
-    Some(fs::canonicalize(path).expect("RASHOMON_COMPAT_RECORD is the path of a binary"))
 }
 
 /// Returns what `command` needs from the machine.

@@ -25,8 +25,6 @@ use crate::transactions::{self, Isolation, Level, Order, UnknownLevel};
 use super::OperationLine;
 
 #[doc(hidden)]
-pub use crate::deprecated::guarantees::*;
-#[doc(hidden)]
 pub use assumptions::UNSTATED_CLOCKS;
 pub(super) use assumptions::name_assumptions;
 

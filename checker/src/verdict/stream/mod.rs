@@ -29,8 +29,6 @@ use std::time::{Duration, Instant};
 
 use rustc_hash::FxHashMap;
 
-#[doc(hidden)]
-pub use crate::deprecated::stream::*;
 pub use by_key::ByKey;
 pub use growing::{Growing, GrowingError, StreamResult};
 pub use repeated::Repeated;

@@ -9,8 +9,6 @@ use super::formatting::join_with_and;
 use crate::run::NodeNames;
 use crate::run::fault_log::{FaultSpan, Impact, Injected};
 
-pub use crate::deprecated::renamed::cause_nodes::*;
-
 /// The externally visible state of a node under a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]

@@ -48,6 +48,5 @@ pub use tally::{Tally, Warning};
 pub use trend::{Past, Trend};
 pub use triaged::{Identified, Triaged, lines_of_shard};
 
-pub use crate::deprecated::renamed::campaign::*;
 pub use crate::judge::signature::Signature;
 pub use crate::search::triage::record::{Cell, Ending, Record};

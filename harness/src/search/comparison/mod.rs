@@ -40,8 +40,6 @@ use serde::Serialize;
 
 use summary::StoreSummary;
 
-pub use crate::deprecated::renamed::comparison::*;
-
 /// The result of a comparison, as stored in `comparison.json`.
 #[derive(Debug, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]

@@ -13,8 +13,6 @@ use crate::system::System;
 use crate::workload::WorkloadName;
 use crate::workload::script::{Planned, Script};
 
-pub use crate::deprecated::renamed::comparison_plan::*;
-
 /// Delay before the first operation or fault, during which a simulated cluster elects its first
 /// leader.
 pub const WARM_UP: Duration = Duration::from_secs(1);

@@ -49,7 +49,6 @@ pub use timeline::Timeline;
 pub use trial::{Setup, Trial};
 pub use walk::SimulatedRun;
 
-pub use crate::deprecated::renamed::hunt::*;
 use crate::search::campaign::{Cell, Part, Plan, Shard};
 use crate::search::comparison::plan::Mode;
 pub use crate::search::triage::{FatalLine, Severity, WaivedFinding};

@@ -66,7 +66,6 @@ pub use sandbox::host_names::publish_names;
 pub use sandbox::{privileged_sandbox, sandbox, sandbox_with_user_ids};
 pub use written_files::WrittenFiles;
 
-pub use crate::deprecated::renamed::hosts::*;
 pub use crate::os::seccomp::seccomp_listener_error;
 
 /// The pseudo-node that stands for the clients and the test harness, which run outside the nodes'
@@ -565,21 +564,6 @@ impl Hosts {
             environment.host = Some(ConfinedHost { network, confinement, overlays });
         }
         environment
-    }
-
-    /// Starts a node in its network namespace, untraced and able to write only where `confinement`
-    /// allows.
-    ///
-    /// # Errors
-    /// Fails if the node has no namespace or cannot be confined, or if its binary cannot be run.
-    #[deprecated(note = "use `Hosts::start`")]
-    pub fn start_confined(
-        &self,
-        node: Node,
-        launch: Launch,
-        confinement: Confinement,
-    ) -> Result<NodeProcess, crate::ProcessError> {
-        NodeProcess::start_in(node, launch, self.environment(node, Some(confinement)))
     }
 
     /// Calls `run` on a thread inside the node's network namespace. Sockets opened there stay in

@@ -24,8 +24,6 @@ pub use kinds::simulated_kinds_of;
 pub use kinds::supported_kinds;
 pub(crate) use kinds::{random_kinds, scheduled_kinds};
 
-pub use crate::deprecated::environment::*;
-
 /// Network, disk and clock conditions that apply throughout a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]

@@ -26,8 +26,6 @@ use crate::catalogue::{Mutant, Store, UnknownName};
 use crate::kv::{Key, Value};
 use crate::replica::Effects;
 
-pub use crate::deprecated::eventual_mutants::*;
-
 /// A planted bug in the eventual store, or a harmless change that serves as a negative control. Its
 /// entry in [`table`] has the same name in kebab case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

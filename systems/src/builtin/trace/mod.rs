@@ -26,8 +26,6 @@ use rashomon_stores::replica::NodeId;
 /// The subdirectory of a run's output directory that holds the nodes' event traces.
 pub use rashomon_harness::run::run_dir::TRACES as DIRECTORY;
 
-pub use crate::deprecated::builtin_trace::*;
-
 /// An error for traces that are unreadable or inconsistent.
 #[derive(Debug, thiserror::Error)]
 pub enum TraceError {

@@ -16,8 +16,6 @@ use rashomon_stores::replica::NodeId;
 
 use super::{EventId, TraceError, Traces};
 
-pub use crate::deprecated::builtin_trace_verify::*;
-
 /// The identity of a message: sender, sender's incarnation, receiver and sequence number.
 type MessageId = (NodeId, u64, NodeId, u64);
 

@@ -18,8 +18,6 @@ use crate::verdict::guarantees::{Row, Status};
 use crate::verifier::Accepted;
 use crate::verifier::transactions::verify_within;
 
-pub use crate::deprecated::isolation::*;
-
 /// The result of checking a history of transactions.
 #[derive(Debug)]
 pub struct IsolationResult {
