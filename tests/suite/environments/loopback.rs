@@ -202,7 +202,7 @@ fn a_confined_node_changes_no_file() {
     assert_eq!(std::fs::read_to_string(kept).unwrap(), "original");
     assert!(!dir.path().join("new").exists());
     let refused = run(&dir, &format!("DENY=landlock {LOOPBACK}"), SHORT_RUN);
-    assert_shows(&refused, 4, &["s.toml:2: confining its nodes needs", "`confine = false`"]);
+    assert_shows(&refused, 4, &["s.toml: confining its nodes needs", "`confine = false`"]);
 }
 
 #[test]
