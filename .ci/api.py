@@ -16,7 +16,7 @@ ROOT = Path(__file__).resolve().parent.parent
 LISTING = ROOT / "tests/data/api.txt"
 PARTS = ["campaign", "checker", "harness", "nemesis", "report", "simulator", "stores", "systems"]
 CRATES = ["rashomon", *(f"rashomon_{part}" for part in PARTS)]
-MAX_ITEMS = 750
+MAX_ITEMS = 350
 
 
 def plain(markup: str) -> str:
@@ -56,7 +56,7 @@ def main() -> int:
         print(*changes, sep="", file=sys.stderr)
         print("error: the API has changed; say so in CHANGELOG.md, and run .ci/api.py --update", file=sys.stderr)
     if len(lines) > MAX_ITEMS:
-        print(f"error: over {MAX_ITEMS} items are visible; mark internals #[doc(hidden)]", file=sys.stderr)
+        print(f"error: over {MAX_ITEMS} items are visible; move what only our crates use into `internal`", file=sys.stderr)
     return int(bool(changes) or len(lines) > MAX_ITEMS)
 
 

@@ -11,12 +11,12 @@ use std::ops::RangeInclusive;
 use std::time::{Duration, Instant, SystemTime};
 
 use clap::Parser;
-use rashomon_checker::history::{ReadOptions, load_file};
-use rashomon_harness::guarantees::Guarantees;
-use rashomon_harness::judge::judge;
+use rashomon_checker::internal::history::read::{ReadOptions, load_file};
+use rashomon_checker::verdict::Guarantees;
+use rashomon_harness::internal::judge::check::judge;
+use rashomon_harness::internal::live_run::live::run_to_end;
 use rashomon_harness::operation::{Answer, Operation, Outcome};
 use rashomon_harness::plan::Plan;
-use rashomon_harness::run::live::run_to_end;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{
     Applied, BoxFuture, Client, Cluster, Profile, System, SystemError, Unsettled, Unsuitable,

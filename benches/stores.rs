@@ -26,14 +26,16 @@ use std::time::{Duration, Instant, SystemTime};
 use clap::Parser;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
+use rashomon::internal::cli;
 use rashomon_checker::history::Value;
 use rashomon_harness::operation::{Operation, Outcome};
 use rashomon_harness::plan::Plan;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{Client, Cluster, System};
 use rashomon_nemesis::FaultPlan;
-use rashomon_stores::node::server::StatusBody;
-use rashomon_systems::builtin::address_file;
+use rashomon_stores::internal::node::server::StatusBody;
+use rashomon_systems::internal::builtin::cluster::address_file;
+use rashomon_systems::internal::registry;
 use tokio::runtime::Runtime;
 
 /// Compares the throughput and latency of stores.
@@ -68,14 +70,14 @@ struct Arguments {
 fn main() -> Result<ExitCode, Box<dyn Error>> {
     // Built-in nodes are started by running this binary with the `node` subcommand.
     if std::env::args().nth(1).is_some_and(|first| first == "node") {
-        return Ok(rashomon::cli::run().into());
+        return Ok(cli::run().into());
     }
     let mut arguments = Arguments::parse();
     if !arguments.bench {
         (arguments.seconds, arguments.clients, arguments.keys) = (0.2, vec![2], vec![4]);
     }
     let stores: Result<Vec<_>, _> =
-        arguments.stores.iter().map(|name| rashomon_systems::find(name)).collect();
+        arguments.stores.iter().map(|name| registry::find(name)).collect();
     let stores = stores?;
     if stores.iter().any(|store| store.needs_hosts())
         && let Some(exit_code) = rerun_in_sandbox()?
@@ -128,7 +130,8 @@ fn rerun_in_sandbox() -> Result<Option<ExitCode>, Box<dyn Error>> {
         rustix::mount::mount_bind(data, "/run/rashomon")?;
         return Ok(None);
     }
-    let mut command = rashomon_nemesis::hosts::sandbox(&std::env::current_exe()?)?;
+    let mut command =
+        rashomon_nemesis::internal::inject::hosts::sandbox::sandbox(&std::env::current_exe()?)?;
     let status = command.args(std::env::args_os().skip(1)).env(SANDBOX_VARIABLE, "1").status()?;
     Ok(Some(if status.success() { ExitCode::SUCCESS } else { ExitCode::FAILURE }))
 }

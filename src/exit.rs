@@ -9,10 +9,9 @@
 //! | 4 | infrastructure failure: a node did not start, or a fault could not be injected |
 //! | 70 | a bug in Rashomon itself |
 //! | 130, 143 | stopped by Ctrl-C (130) or SIGTERM (143) |
-#![doc(hidden)]
 
-use rashomon_harness::campaign::Ending;
-use rashomon_harness::results::VerdictKind;
+use rashomon_checker::VerdictKind;
+use rashomon_harness::internal::search::triage::record::Ending;
 
 /// The outcome of a command, which determines its exit code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,7 +70,7 @@ impl From<Ending> for Exit {
 
 impl Exit {
     /// Returns the process exit code.
-    pub fn code(self) -> u8 {
+    pub(crate) fn code(self) -> u8 {
         match self {
             Exit::Valid => 0,
             Exit::Violation => 1,
@@ -85,13 +84,13 @@ impl Exit {
     }
 
     /// Returns the outcome whose exit code is `code`, if any.
-    pub fn of_code(code: i32) -> Option<Exit> {
+    pub(crate) fn of_code(code: i32) -> Option<Exit> {
         ALL_EXITS.into_iter().find(|exit| i32::from(exit.code()) == code)
     }
 
     /// Returns the more severe of two outcomes. A violation outranks everything, and errors outrank
     /// an unknown verdict.
-    pub fn worst(self, other: Exit) -> Exit {
+    pub(crate) fn worst(self, other: Exit) -> Exit {
         if self.severity() >= other.severity() { self } else { other }
     }
 

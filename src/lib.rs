@@ -45,19 +45,22 @@
 
 #![allow(clippy::test_attr_in_doctest, reason = "the target `guide` of rashomon-campaign runs it")]
 
-// The modules other than `prelude` are internal. ARCHITECTURE.md describes them.
-pub mod cli;
-pub mod compare;
-pub mod doctor;
-pub mod exit;
-pub mod home;
+mod cli;
+mod compare;
+mod doctor;
+mod exit;
+mod home;
 pub mod prelude;
 #[cfg(feature = "schema")]
-pub mod schema;
+mod schema;
 mod simulated_runs;
-pub mod zoo;
+mod zoo;
 
-use rashomon_campaign::{output, runner as campaign_runner};
+#[doc(hidden)]
+#[rustfmt::skip]
+pub mod internal;
 
-#[doc(inline)]
+
+
+#[doc(no_inline)]
 pub use rashomon_campaign::{Network, Session, Test, virtual_std};

@@ -5,8 +5,9 @@ use std::panic;
 use std::process::ExitCode;
 use std::sync::OnceLock;
 
-use rashomon::exit::Exit;
-use rashomon_nemesis::shortage::Shortage;
+use rashomon::internal::cli;
+use rashomon::internal::exit::Exit;
+use rashomon_nemesis::internal::os::shortage::Shortage;
 
 /// The shortage that explains a panic. Runtimes and thread pools panic if they cannot start a thread.
 static SHORTAGE: OnceLock<Shortage> = OnceLock::new();
@@ -22,5 +23,5 @@ fn main() -> ExitCode {
     }));
     // The hook has already printed the message, so only the exit code remains to be set.
     let exit_after_panic = |_| SHORTAGE.get().map_or(Exit::Bug, |_| Exit::Infrastructure);
-    panic::catch_unwind(rashomon::cli::run).unwrap_or_else(exit_after_panic).into()
+    panic::catch_unwind(cli::run).unwrap_or_else(exit_after_panic).into()
 }

@@ -1,15 +1,15 @@
 //! JSON Schemas of the files that Rashomon reads and writes. `docs/schemas/` holds the output.
 //!
 //! The descriptions are the doc comments of the types that parse or write each file.
-#![doc(hidden)]
 
 use clap::{Arg, ArgAction};
-use rashomon_checker::history::Event;
-use rashomon_harness::campaign::Summary;
-use rashomon_harness::comparison::Comparison;
-use rashomon_harness::plan::PlanFile;
+use rashomon_checker::internal::history::event::Event;
+use rashomon_harness::internal::plan::file::PlanFile;
+use rashomon_harness::internal::search::campaign::summary::Summary;
+use rashomon_harness::internal::search::comparison::Comparison;
 use rashomon_harness::results::Results;
-use rashomon_simulator::scenario::Scenario;
+use rashomon_simulator::Scenario;
+use rashomon_systems::internal::store_file::format::schema::store_file_schema;
 use schemars::generate::SchemaSettings;
 use schemars::transform::{RecursiveTransform, Transform};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
@@ -17,7 +17,7 @@ use serde_json::{Map, Value, json};
 
 /// Returns the name and the schema of each file format.
 pub fn all() -> Vec<(&'static str, Value)> {
-    let store = rashomon_systems::store_file_schema(draft7_generator());
+    let store = store_file_schema(draft7_generator());
     let history = SchemaSettings::draft07().for_serialize().into_generator();
     let comparison = SchemaSettings::draft07().for_serialize().into_generator();
     let schemas = [

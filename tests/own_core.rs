@@ -5,7 +5,7 @@
 #[allow(dead_code, reason = "tests/suite/simulation/primary_backup.rs uses the rest")]
 mod example;
 
-use rashomon_harness::results::VerdictKind;
+use rashomon_checker::VerdictKind;
 use rashomon_systems::builtin::node;
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {

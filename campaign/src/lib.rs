@@ -9,20 +9,19 @@
 //! rashomon = { package = "rashomon-campaign", path = "../rashomon/campaign" }
 //! ```
 
-// The hidden modules are shared with the command line. ARCHITECTURE.md describes them.
-#[doc(hidden)]
-pub mod options;
-#[doc(hidden)]
-pub mod output;
+mod options;
+mod output;
 pub mod prelude;
-#[doc(hidden)]
 #[expect(missing_debug_implementations, reason = "its types hold trait objects")]
-pub mod runner;
+mod runner;
 mod rust_test;
 mod virtual_std;
 
-#[doc(inline)]
-pub use rashomon_harness::embedded::{Network, Session};
 #[doc(hidden)]
-pub use rashomon_nemesis::virtual_std as replacements;
+#[rustfmt::skip]
+pub mod internal;
+
+#[doc(no_inline)]
+pub use rashomon_harness::embedded::{Network, Session};
+
 pub use rust_test::Test;

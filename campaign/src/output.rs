@@ -5,8 +5,8 @@ use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::{Component, Path};
 
-use rashomon_harness::text_file;
-use rashomon_report::terminal::one_line;
+use rashomon_checker::internal::common::text::one_line;
+use rashomon_harness::internal::text::text_file;
 
 /// The first line of a scenario that `shrink` wrote.
 pub const SHRUNK_SCENARIO_HEADER: &str = "# Written by `rashomon shrink`.\n";
@@ -19,6 +19,7 @@ const HEAD_BYTES: u64 = 256;
 
 /// A kind of file that a command writes.
 #[derive(Clone, Copy, Debug)]
+#[expect(missing_docs, reason = "each variant is named after its file")]
 pub enum OutputKind {
     Page,
     Junit,

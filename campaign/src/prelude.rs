@@ -8,21 +8,17 @@
 //! - To check a history file, use a [`Spec`].
 
 #[doc(no_inline)]
-pub use rashomon_checker::{
-    Options, Recorder, Report, SequentialModel, Spec, TypedHistory, VerdictKind,
-    consistency::Clocks, history::Value, verdict::guarantees::Guarantees,
+pub use {
+    crate::Test,
+    rashomon_checker::consistency::Clocks,
+    rashomon_checker::history::Value,
+    rashomon_checker::verdict::{Guarantees, Report},
+    rashomon_checker::{Options, Recorder, SequentialModel, Spec, TypedHistory, VerdictKind},
+    rashomon_harness::embedded::{Attempt, Embedded, InProcess, Network, Setup, StartError},
+    rashomon_harness::operation::Operation,
+    rashomon_harness::plan::Plan,
+    rashomon_harness::run::{Runner, run_dir::RunDir},
+    rashomon_harness::system::System,
+    rashomon_nemesis::{FaultPlan, Node, Schedule},
+    rashomon_report::save,
 };
-#[doc(no_inline)]
-pub use rashomon_harness::embedded::{Embedded, InProcess, Network, Setup, StartError};
-#[doc(no_inline)]
-pub use rashomon_harness::{
-    operation::Operation, plan::Plan, retry::Attempt, run::Runner, run::run_dir::RunDir,
-    system::System,
-};
-#[doc(no_inline)]
-pub use rashomon_nemesis::{FaultPlan, Node, Schedule};
-#[doc(no_inline)]
-pub use rashomon_report::save;
-
-#[doc(no_inline)]
-pub use crate::Test;

@@ -24,7 +24,7 @@ macro_rules! virtual_std {
             #[unsafe(no_mangle)]
             unsafe extern "C" fn clock_gettime(clock: c_int, result: *mut c_void) -> c_int {
                 // SAFETY: the C function has the same contract, here and below.
-                unsafe { $crate::replacements::clock_gettime(clock, result) }
+                unsafe { $crate::internal::replacements::clock_gettime(clock, result) }
             }
 
             #[unsafe(no_mangle)]
@@ -33,7 +33,7 @@ macro_rules! virtual_std {
                 length: usize,
                 flags: c_uint,
             ) -> isize {
-                unsafe { $crate::replacements::getrandom(buffer, length, flags) }
+                unsafe { $crate::internal::replacements::getrandom(buffer, length, flags) }
             }
 
             #[unsafe(no_mangle)]
@@ -46,7 +46,7 @@ macro_rules! virtual_std {
                 e: c_long,
                 f: c_long,
             ) -> c_long {
-                unsafe { $crate::replacements::syscall(number, [a, b, c, d, e, f]) }
+                unsafe { $crate::internal::replacements::syscall(number, [a, b, c, d, e, f]) }
             }
         };
     };

@@ -8,19 +8,24 @@
 
 use std::fmt;
 
-#[path = "workload/sizes.rs"]
-mod sizes;
-
 use divan::Bencher;
 use divan::counter::ItemsCount;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use rashomon_checker::History;
-use rashomon_checker::consistency::{
-    Guarantee, GuaranteeResult, Options, atomicity, check, staleness,
-};
-use rashomon_checker::history::{Event, EventType, Process, Value};
+use rashomon_checker::consistency::Guarantee;
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::consistency::check::check;
+use rashomon_checker::internal::consistency::hierarchy::atomicity;
+use rashomon_checker::internal::consistency::options::Options;
+use rashomon_checker::internal::consistency::result::GuaranteeResult;
+use rashomon_checker::internal::consistency::staleness::staleness;
+use rashomon_checker::internal::history::event::{Event, EventType, Process};
+
 use sizes::sizes;
+
+#[path = "workload/sizes.rs"]
+mod sizes;
 
 const PROCESSES: usize = 20;
 const KEYS: usize = 50;

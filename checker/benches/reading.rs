@@ -9,7 +9,10 @@ mod simulation;
 
 use divan::counter::{BytesCount, ItemsCount};
 use divan::{Bencher, black_box};
-use rashomon_checker::history::{Event, Format, History, ReadOptions, load_reader, read_bytes};
+use rashomon_checker::History;
+use rashomon_checker::history::Format;
+use rashomon_checker::internal::history::event::Event;
+use rashomon_checker::internal::history::read::{ReadOptions, load_reader, read_bytes};
 
 use registers::Registers;
 use simulation::{Simulation, simulate};

@@ -16,11 +16,14 @@ use divan::Bencher;
 use divan::counter::ItemsCount;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use rashomon_checker::history::{
-    Event, EventType, Format, Process, ReadOptions, Value, load_file, load_reader,
-};
-use rashomon_checker::linearizability::{Limit, Options, Verdict, check};
-use rashomon_checker::{History, Model};
+use rashomon_checker::history::{Format, Value};
+use rashomon_checker::internal::history::event::{Event, EventType, Process};
+use rashomon_checker::internal::history::read::{ReadOptions, load_file, load_reader};
+use rashomon_checker::internal::linearizability::check;
+use rashomon_checker::internal::linearizability::verdict::Verdict;
+use rashomon_checker::internal::model::built_in::Model;
+use rashomon_checker::verdict::Limit;
+use rashomon_checker::{History, Options};
 
 use registers::Registers;
 use simulation::{Object, Request, simulate, write};

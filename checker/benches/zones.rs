@@ -13,9 +13,13 @@ mod sizes;
 
 use divan::Bencher;
 use divan::counter::ItemsCount;
-use rashomon_checker::Model;
-use rashomon_checker::history::{Format, ReadOptions, load_reader};
-use rashomon_checker::linearizability::{Engine, Options, Verdict, check, examine};
+use rashomon_checker::Options;
+use rashomon_checker::history::Format;
+use rashomon_checker::internal::history::read::{ReadOptions, load_reader};
+use rashomon_checker::internal::linearizability::verdict::Verdict;
+use rashomon_checker::internal::linearizability::{check, examine};
+use rashomon_checker::internal::model::built_in::Model;
+use rashomon_checker::internal::model::problem::Engine;
 
 use registers::Registers;
 use simulation::{simulate, write};

@@ -30,9 +30,11 @@ use std::str::FromStr;
 use std::time::Instant;
 
 use clap::Parser;
-use rashomon_checker::History;
-use rashomon_checker::linearizability::{Engine, Limit, Options, brute};
-use rashomon_checker::model::Model;
+use rashomon_checker::internal::engines::brute;
+use rashomon_checker::internal::model::built_in::Model;
+use rashomon_checker::internal::model::problem::Engine;
+use rashomon_checker::verdict::Limit;
+use rashomon_checker::{History, Options};
 use rayon::prelude::*;
 
 use judge::{Ruling, hold, rule};

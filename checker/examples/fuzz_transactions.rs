@@ -16,7 +16,7 @@ use std::process::ExitCode;
 use std::time::Instant;
 
 use clap::Parser;
-use rashomon_checker::transactions::Level;
+use rashomon_checker::verdict::Level;
 use rayon::prelude::*;
 
 /// Compare the transaction checker with an exhaustive search

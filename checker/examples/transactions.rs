@@ -7,7 +7,11 @@ use std::process::ExitCode;
 use std::time::Instant;
 
 use clap::Parser;
-use rashomon_checker::transactions::{Answer, Level, Options, check, read_file, verify};
+use rashomon_checker::internal::transactions::check::check;
+use rashomon_checker::internal::transactions::input::read::read_file;
+use rashomon_checker::internal::transactions::report::{Answer, Options};
+use rashomon_checker::internal::verifier::transactions::verify;
+use rashomon_checker::verdict::Level;
 
 /// Check a history of transactions against the isolation levels
 #[derive(Debug, Parser)]

@@ -86,28 +86,17 @@
 //!
 //! By default this crate starts no threads, reads no clock and writes no files. Checks can therefore
 //! run inside turmoil, madsim and shuttle, and a seed gives the same verdict on every machine. A
-//! check is limited by [steps](linearizability::Limit::Steps), not by time. For large histories,
+//! check is limited by [steps](verdict::Limit::Steps), not by time. For large histories,
 //! enable the `parallel` feature to use all cores.
 //!
 //! # Modules
 //!
 //! | module | purpose |
 //! |---|---|
-//! | [`verdict`] | checks a file as `rashomon check` does: takes a [`Spec`] and a history, returns a [`Report`] |
 //! | [`recorder`] | records typed operations and checks them against a [`SequentialModel`] |
-//! | [`history`] | events, operations and file formats: Jepsen's EDN, JSON and others |
-//! | [`model`] | built-in models, such as [`Model::Register`], which have much faster engines |
-//! | [`linearizability`] | the linearizability check, its limits, and the witness verifier |
-//! | [`online`] | checks a history incrementally while it is recorded |
-//! | [`consistency`] | other guarantees: sessions, causality, convergence |
-//! | [`collections`] | banks, sets, queues, logs, leases and watches |
-//! | [`transactions`] | isolation levels |
-//! | [`explain`] | structured explanations of violations |
-//! | [`text`] | escapes text for terminals and quotes it for shells |
-//! | `program` | runs external models and workloads over JSON lines; needs the `program` feature |
-//!
-//! A model says what is legal, the private `engines` search for an order, and [`explain`] uses both.
-//! [`linearizability`] runs the three, and the private `verifier` replays each order that is found.
+//! | [`verdict`] | checks a file as `rashomon check` does: takes a [`Spec`] and a history, returns a [`Report`](verdict::Report) |
+//! | [`consistency`] | guarantees that are weaker than linearizability |
+//! | [`history`] | the values in a history, and its file formats |
 //!
 //! # Dependencies
 //!
@@ -117,31 +106,35 @@
 //! `rayon`, `packed` adds `flate2` and `ruzstd`, `stream` adds `tempfile`, and `program` adds
 //! `rustix` and `tempfile`.
 
-pub mod collections;
+mod collections;
 mod common;
 pub mod consistency;
 mod engines;
-pub mod explain;
+mod explain;
 pub mod history;
-pub mod linearizability;
-pub mod model;
-pub mod online;
+mod linearizability;
+mod model;
+mod online;
 #[cfg(feature = "program")]
-pub mod program;
+mod program;
 pub mod recorder;
-pub mod transactions;
+mod transactions;
 pub mod verdict;
 mod verifier;
 
 #[doc(hidden)]
-pub use common::{sort, text};
+#[rustfmt::skip]
+pub mod internal;
 
-pub use explain::{Cause, Explanation};
-pub use history::History;
-pub use linearizability::{Bound, Options, Verdict, Witness, certify, check};
-pub use model::{Model, SequentialModel};
-pub use recorder::{Recorder, TypedHistory};
-pub use verdict::{Report, Spec, VerdictKind};
+
+
+pub use engines::options::Options;
+pub use history::operation::History;
+pub use model::sequential::SequentialModel;
+pub use recorder::Recorder;
+pub use recorder::typed::TypedHistory;
+pub use verdict::finding::VerdictKind;
+pub use verdict::spec::Spec;
 
 #[cfg(test)]
 extern crate self as rashomon_checker;

@@ -3,7 +3,9 @@
 use arbitrary::Unstructured;
 use rand::{Rng, RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use rashomon_checker::history::{Event, Format, read_bytes};
+use rashomon_checker::history::Format;
+use rashomon_checker::internal::history::event::Event;
+use rashomon_checker::internal::history::read::read_bytes;
 
 use crate::attack::{attack_engines, attack_readers, attack_writers, small_history, written};
 use crate::thorough::cases;

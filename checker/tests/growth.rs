@@ -21,12 +21,16 @@ pub(crate) mod script;
 mod weak_guarantees;
 
 use rashomon_checker::Spec;
-use rashomon_checker::explain::Cause;
-use rashomon_checker::linearizability::{self, Limit};
-use rashomon_checker::transactions::{self, Answer, Isolation, Options, Report};
-use rashomon_checker::verdict::ModelChoice;
+use rashomon_checker::internal::model::cause::Cause;
+use rashomon_checker::internal::transactions::input::read::read_bytes;
+use rashomon_checker::internal::transactions::level::Isolation;
+use rashomon_checker::internal::transactions::report::{Answer, Options, Report};
+use rashomon_checker::internal::verdict::input::detect::ModelChoice;
+use rashomon_checker::internal::verifier::transactions::verify;
+use rashomon_checker::verdict::Limit;
 
-use isolation::{self as workloads, Anomaly};
+use isolation as workloads;
+use isolation::Anomaly;
 use script::{HistoryBuilder, Placement};
 
 /// Checks 1,000 register transactions under a memory limit of 500 bytes per transaction. Verifies
@@ -35,11 +39,13 @@ fn check(plant: Placement, anomaly: Anomaly, crashes: bool, up_to: Isolation) ->
     let mut script = HistoryBuilder::new(1_000, plant);
     script.crashes = crashes;
     workloads::transaction_workload(&mut script, false, anomaly);
-    let history = transactions::read_bytes(script.finish().as_bytes(), "history").unwrap();
-    let report =
-        transactions::check(&history, &Options { up_to, memory: 500_000, ..Options::default() });
+    let history = read_bytes(script.finish().as_bytes(), "history").unwrap();
+    let report = rashomon_checker::internal::transactions::check::check(
+        &history,
+        &Options { up_to, memory: 500_000, ..Options::default() },
+    );
     for witness in report.witnesses.iter().filter(|it| it.level.isolation > Isolation::Causal) {
-        transactions::verify(&history, witness).unwrap();
+        verify(&history, witness).unwrap();
     }
     report
 }
@@ -93,10 +99,10 @@ fn a_late_stale_read_among_crashes_has_a_short_counterexample() {
     script.crashes = true;
     script.repeats = script::Repeats::Many;
     models::register_workload(&mut script, true);
-    let limits = linearizability::Options {
+    let limits = rashomon_checker::Options {
         limit: Limit::Steps(100_000),
         explanation_limit: Limit::Steps(40_000),
-        ..linearizability::Options::default()
+        ..rashomon_checker::Options::default()
     };
     let spec = Spec::new().model("cas-register".parse::<ModelChoice>().unwrap()).limits(limits);
     let report = spec.check_reader(script.finish().as_bytes(), "history").unwrap();
@@ -117,7 +123,7 @@ fn searches_among_crashes_take_a_bounded_number_of_steps_per_operation() {
             workload(&mut script);
             let (limit, explanation_limit) = (Limit::Steps(150_000), Limit::Steps(20_000));
             let limits =
-                linearizability::Options { limit, explanation_limit, ..Default::default() };
+                rashomon_checker::Options { limit, explanation_limit, ..Default::default() };
             let spec = Spec::new().model(model.parse::<ModelChoice>().unwrap()).limits(limits);
             let report =
                 spec.certify(true).check_reader(script.finish().as_bytes(), "history").unwrap();

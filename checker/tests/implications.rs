@@ -6,10 +6,11 @@ use std::collections::BTreeMap;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use rashomon_checker::consistency::{FINAL_READS, Guarantee};
-use rashomon_checker::transactions::Level;
-use rashomon_checker::verdict::guarantees::Status;
-use rashomon_checker::{Report, Spec};
+use rashomon_checker::Spec;
+use rashomon_checker::consistency::Guarantee;
+use rashomon_checker::internal::consistency::objects::FINAL_READS;
+use rashomon_checker::internal::verdict::guarantees::Status;
+use rashomon_checker::verdict::{Level, Report};
 use serde_json::{Value, json};
 
 use crate::thorough::cases;

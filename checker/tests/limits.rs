@@ -6,10 +6,11 @@ use std::time::Duration;
 use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use rashomon_checker::linearizability::Options;
-use rashomon_checker::transactions::{self, Answer, Level};
-use rashomon_checker::verdict::guarantees::Guarantees;
-use rashomon_checker::{Report, Spec, VerdictKind};
+use rashomon_checker::internal::transactions::input::read::read_bytes;
+use rashomon_checker::internal::transactions::report::{self, Answer};
+use rashomon_checker::internal::verifier::transactions::verify;
+use rashomon_checker::verdict::{Guarantees, Level, Report};
+use rashomon_checker::{Options, Spec, VerdictKind};
 
 fn operation(process: usize, f: &str, value: &str) -> String {
     let event = |kind| {
@@ -81,11 +82,13 @@ fn a_stale_read_is_found_even_with_zero_time_and_memory_limits() {
     }
     // Serializability without session order needs no vector clocks, so it is decided even with a
     // memory limit of zero.
-    let history = transactions::read_bytes(history.as_bytes(), "history").unwrap();
-    let report =
-        transactions::check(&history, &transactions::Options { memory: 0, ..Default::default() });
+    let history = read_bytes(history.as_bytes(), "history").unwrap();
+    let report = rashomon_checker::internal::transactions::check::check(
+        &history,
+        &report::Options { memory: 0, ..Default::default() },
+    );
     assert_eq!(report.answer("serializable".parse().unwrap()), Answer::Valid);
-    report.witnesses.iter().for_each(|it| transactions::verify(&history, it).unwrap());
+    report.witnesses.iter().for_each(|it| verify(&history, it).unwrap());
 }
 
 #[test]

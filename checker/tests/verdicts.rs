@@ -8,9 +8,13 @@ use std::io::Write;
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use rashomon_checker::history::read_bytes;
-use rashomon_checker::verdict::{CheckError, ModelChoice};
-use rashomon_checker::{History, Model, Options, Report, Spec, Verdict, VerdictKind};
+use rashomon_checker::internal::history::read::read_bytes;
+use rashomon_checker::internal::linearizability;
+use rashomon_checker::internal::linearizability::verdict::Verdict;
+use rashomon_checker::internal::model::built_in::Model;
+use rashomon_checker::internal::verdict::input::detect::ModelChoice;
+use rashomon_checker::verdict::{CheckError, Report};
+use rashomon_checker::{History, Options, Spec, VerdictKind};
 use serde_json::{Value, json};
 
 /// The key of an operation, its value to write, and its result once it has taken effect.
@@ -136,7 +140,7 @@ fn is_linearizable(events: &[Value], model: &str) -> bool {
     let recording = read_bytes(text(events).as_bytes(), "history.jsonl", None).unwrap();
     let history = History::from_events(&recording.events).unwrap();
     let model = model.parse::<Model>().unwrap();
-    matches!(rashomon_checker::check(&history, &model, &Options::default()), Ok(Verdict::Valid(_)))
+    matches!(linearizability::check(&history, &model, &Options::default()), Ok(Verdict::Valid(_)))
 }
 
 #[test]

@@ -2,11 +2,20 @@
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use rashomon_checker::history::{NEVER, OpId};
-use rashomon_checker::linearizability::brute;
-use rashomon_checker::model::{Call, Part, Specification, Visitor};
-use rashomon_checker::transactions::{self, Isolation, Level, read_bytes};
-use rashomon_checker::{History, Model, Options, Spec, Verdict, Witness, certify, check};
+use rashomon_checker::internal::engines::brute;
+use rashomon_checker::internal::engines::witness::{Witness, certify};
+use rashomon_checker::internal::history::operation::{NEVER, OpId};
+use rashomon_checker::internal::linearizability::check;
+use rashomon_checker::internal::linearizability::verdict::Verdict;
+use rashomon_checker::internal::model::built_in::Model;
+use rashomon_checker::internal::model::{Call, Part, Specification, Visitor};
+use rashomon_checker::internal::transactions::input::history;
+use rashomon_checker::internal::transactions::input::read::read_bytes;
+use rashomon_checker::internal::transactions::level::Isolation;
+use rashomon_checker::internal::transactions::report;
+use rashomon_checker::internal::verifier::transactions::verify;
+use rashomon_checker::verdict::Level;
+use rashomon_checker::{History, Options, Spec};
 use serde_json::{Value, json};
 
 use crate::structures::{STRUCTURES, structure};
@@ -80,12 +89,8 @@ fn a_corrupted_order_is_accepted_only_if_it_is_still_a_linearization() {
 }
 
 /// Returns whether the verifier accepts `witness` with some of the events that are `left` added to it.
-fn accepts_any(
-    history: &transactions::History,
-    witness: &mut transactions::Witness,
-    left: &mut [u8],
-) -> bool {
-    transactions::verify(history, witness).is_ok()
+fn accepts_any(history: &history::History, witness: &mut report::Witness, left: &mut [u8]) -> bool {
+    verify(history, witness).is_ok()
         || (0..left.len()).any(|txn| {
             if left[txn] == 0 {
                 return false;
@@ -113,7 +118,7 @@ fn the_verifier_accepts_some_order_of_transactions_exactly_if_the_level_holds() 
             if has_snapshots && history.len() > 3 {
                 continue;
             }
-            let witness = &mut transactions::Witness { level, order: Vec::new() };
+            let witness = &mut report::Witness { level, order: Vec::new() };
             let events = &mut vec![1 + u8::from(has_snapshots); history.len()];
             let holds = txn_oracle::satisfies(&history, level);
             assert_eq!(accepts_any(&history, witness, events), holds, "{level}\n{text}");
@@ -154,8 +159,11 @@ fn a_cycle_names_its_processes_and_needs_no_result_that_it_does_not_list() {
         let to_text =
             |events: &[Value]| events.iter().map(|it| it.to_string() + "\n").collect::<String>();
         let history = read_bytes(to_text(&events).as_bytes(), "case").unwrap();
-        let violations =
-            transactions::check(&history, &transactions::Options::default()).violations;
+        let violations = rashomon_checker::internal::transactions::check::check(
+            &history,
+            &report::Options::default(),
+        )
+        .violations;
         for violation in violations.iter().filter(|it| !it.steps.is_empty()) {
             let mut forgetful = events.clone();
             for (end, event) in events.iter().enumerate() {
@@ -197,8 +205,9 @@ fn the_verifier_imports_no_search() {
 #[test]
 #[cfg(feature = "stream")]
 fn no_way_of_checking_verifies_an_order_that_reverses_a_client() {
+    use rashomon_checker::VerdictKind;
     use rashomon_checker::history::Share;
-    use rashomon_checker::verdict::{ModelChoice, VerdictKind};
+    use rashomon_checker::internal::verdict::input::detect::ModelChoice;
 
     let mut text = String::new();
     for (time, kind, f) in

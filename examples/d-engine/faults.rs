@@ -10,13 +10,13 @@ use d_engine::{
 };
 use rashomon_harness::operation::Operation;
 use rashomon_harness::plan::Plan;
-use rashomon_harness::results::VerdictKind;
-use rashomon_harness::retry::Attempt;
+use rashomon_checker::VerdictKind;
+use rashomon_harness::embedded::{Attempt, Embedded, InProcess, Setup, StartError};
 use rashomon_harness::run::Runner;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::System;
 use rashomon_nemesis::FaultPlan;
-use rashomon_systems::embedded::{Embedded, InProcess, Setup, StartError};
+
 
 /// One node. If `STALE` is set, it serves reads from its local replica.
 struct Engine<const STALE: bool>(EmbeddedEngine);

@@ -24,7 +24,7 @@ fn main() -> ExitCode {
         kill_and_heal(seed, moments)
     } else {
         // This binary doubles as `rashomon` for the runs that it starts.
-        ::rashomon::cli::run().into()
+        ::rashomon::internal::cli::run().into()
     }
 }
 

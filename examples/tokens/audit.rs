@@ -7,10 +7,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 use std::time::Duration;
 
-use rashomon_simulator::random_faults::RandomFault;
-use rashomon_simulator::{RecordOptions, Scenario, Settings, Simulated, Snapshots, Subject};
-use rashomon_stores::observe::cut::Cut;
-use rashomon_stores::observe::mutants::Bug;
+use rashomon_simulator::internal::faults::random_faults::RandomFault;
+use rashomon_simulator::internal::output::recorded::RecordOptions;
+use rashomon_simulator::internal::output::snapshots::Snapshots;
+use rashomon_simulator::{Scenario, Settings, Simulated, Subject};
+use rashomon_stores::internal::observe::cut::Cut;
+use rashomon_stores::internal::observe::mutants::Bug;
 use rashomon_stores::replica::NodeId;
 use rashomon_stores::witness::{InvariantChecker, InvariantViolation};
 

@@ -19,8 +19,8 @@ use std::process::ExitCode;
 use std::time::Instant;
 
 use clap::Parser;
-use rashomon::cli::seeds;
-use rashomon_stores::observe::mutants::Bug;
+use rashomon::internal::cli::sim::seeds;
+use rashomon_stores::internal::observe::mutants::Bug;
 
 use self::audit::{AnyError, NODES, audit_all};
 use self::core::INITIAL_BALANCE;

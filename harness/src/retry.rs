@@ -14,12 +14,10 @@ use rashomon_nemesis::Node;
 use crate::operation::{Answer, Outcome};
 
 /// Delay before trying the next node, to avoid flooding the cluster during an election.
-#[doc(hidden)]
 pub const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// The error text of a request that was not sent, because the node accepted no connection. A reason
 /// may follow it.
-#[doc(hidden)]
 pub const NO_CONNECTION: &str = "no connection";
 
 /// The result of sending an operation to one node. The checker trusts it, so a wrong variant causes a
@@ -47,7 +45,6 @@ pub enum Attempt {
 
 /// The client's next action after an attempt.
 #[derive(Clone, Debug, PartialEq)]
-#[doc(hidden)]
 pub enum Next {
     /// Retry immediately at [`RetryState::node`].
     Ask,
@@ -59,7 +56,6 @@ pub enum Next {
 
 /// The retry state of one operation in progress.
 #[derive(Clone, Debug)]
-#[doc(hidden)]
 pub struct RetryState {
     /// The node to send the next attempt to.
     pub node: Node,
@@ -107,7 +103,7 @@ impl RetryState {
     /// Treats the rejection of a retry as applying to that attempt only. A write whose earlier
     /// attempt was indeterminate then stays indeterminate. Use this unless the store is known to
     /// respond to every retry with the stored outcome of the first attempt.
-    pub fn rejections_per_attempt(self) -> Self {
+    pub(crate) fn rejections_per_attempt(self) -> Self {
         RetryState { rejections_are_final: false, ..self }
     }
 
@@ -166,6 +162,8 @@ impl RetryState {
 
 #[cfg(test)]
 mod tests {
+    use rashomon_nemesis::Node;
+
     use super::*;
 
     const AMPLE_TIME: Duration = Duration::from_secs(1);

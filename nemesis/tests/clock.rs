@@ -9,7 +9,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use rashomon_nemesis::{ClockError, Percent, ProcessClock};
+use rashomon_nemesis::Percent;
+use rashomon_nemesis::internal::inject::clock::{ClockError, ProcessClock};
 use rashomon_prerequisite::{Need, has};
 
 const SECOND: i64 = 1_000_000_000;

@@ -9,7 +9,10 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use rashomon_nemesis::{CleanupJournal, DiskError, FsyncFault, FsyncInjector, Volume};
+use rashomon_nemesis::internal::inject::disk::DiskError;
+use rashomon_nemesis::internal::inject::disk::fsync_faults::{FsyncFault, FsyncInjector};
+use rashomon_nemesis::internal::inject::disk::volume::Volume;
+use rashomon_nemesis::internal::os::journal::CleanupJournal;
 use rashomon_prerequisite::{Need, has};
 use tempfile::TempDir;
 

@@ -8,10 +8,13 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use rashomon_nemesis::{
-    Action, Fault, FileFault, Grudge, InjectError, Injector, Launch, LinkFault, Links, Node,
-    NodeProcess, Outcome, ProcessError, Resolved, Schedule, Shutdown,
-};
+use rashomon_nemesis::internal::inject::injector::outcome::Outcome;
+use rashomon_nemesis::internal::inject::injector::{InjectError, Injector};
+use rashomon_nemesis::internal::inject::link::Links;
+use rashomon_nemesis::internal::language::action::Resolved;
+use rashomon_nemesis::internal::language::fault::Fault;
+use rashomon_nemesis::internal::os::process::{Launch, NodeProcess, ProcessError};
+use rashomon_nemesis::{Action, FileFault, Grudge, LinkFault, Node, Schedule, Shutdown};
 use tempfile::TempDir;
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};

@@ -9,7 +9,10 @@ use std::time::Duration;
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use rashomon_nemesis::{Counters, Grudge, LinkError, LinkFault, Links, Node, Percent, Rate};
+use rashomon_nemesis::internal::inject::link::fault_state::Counters;
+use rashomon_nemesis::internal::inject::link::{LinkError, Links};
+use rashomon_nemesis::internal::os::shortage::raise_open_file_limit;
+use rashomon_nemesis::{Grudge, LinkFault, Node, Percent, Rate};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
@@ -490,7 +493,7 @@ async fn unknown_links_are_rejected_and_nothing_is_cut() {
 
 #[tokio::test]
 async fn many_connections_pass() {
-    rashomon_nemesis::shortage::raise_open_file_limit(2_048);
+    raise_open_file_limit(2_048);
     let net = Net::start(3).await;
     for _ in 0..10 {
         let mut clients = JoinSet::new();

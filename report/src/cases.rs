@@ -1,10 +1,11 @@
 //! Formats verdicts for continuous integration, as JUnit XML or Markdown.
-#![doc(hidden)]
 
 use std::fmt::Write;
 
+use crate::document::Block;
 use crate::document::escape::escape_xml;
-use crate::document::{Block, Column, Table, to_markdown};
+use crate::document::markdown::to_markdown;
+use crate::document::table::{Column, Table};
 
 /// A test case: one history, run or campaign, and its result.
 #[derive(Clone, Debug)]
@@ -40,7 +41,7 @@ pub enum CaseOutcome {
 
 impl CaseOutcome {
     /// Returns the outcome in capitals, as printed on the terminal.
-    pub fn as_str(self) -> &'static str {
+    fn as_str(self) -> &'static str {
         match self {
             CaseOutcome::Valid => "VALID",
             CaseOutcome::Violation => "VIOLATION",

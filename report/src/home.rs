@@ -1,18 +1,24 @@
 //! The index of all runs and campaigns in a directory, as a text table and as data for the index
 //! page.
-#![doc(hidden)]
 
 use std::collections::BTreeMap;
 
-use rashomon_harness::campaign::{Ending, Part, Plan, Record, Signature, Summary, runs_of};
-use rashomon_harness::facts;
-use rashomon_harness::figures::count;
-use rashomon_harness::results::{Results, VerdictKind};
-use rashomon_nemesis::verbs;
+use rashomon_checker::VerdictKind;
+use rashomon_harness::internal::facts::findings::verdict_sentence;
+use rashomon_harness::internal::judge::signature::Signature;
+use rashomon_harness::internal::search::campaign::plan::{Part, Plan};
+use rashomon_harness::internal::search::campaign::summary::{Kind, Summary, runs_of};
+use rashomon_harness::internal::search::triage::record::{Ending, Record};
+use rashomon_harness::internal::text::figures::count;
+use rashomon_harness::results::Results;
+use rashomon_nemesis::internal::language::verbs;
 use serde::{Deserialize, Serialize};
 
 use crate::campaign::{sentence, short};
-use crate::document::{Block, Column, Table, Text, to_plain_text};
+use crate::document::Block;
+use crate::document::table::{Column, Table};
+use crate::document::terminal::to_plain_text;
+use crate::document::text::Text;
 
 /// Status of a test run in the index of runs: still running, aborted, or finished with a verdict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -32,7 +38,7 @@ pub enum State {
 
 impl State {
     /// Returns the name used for display and filtering.
-    pub fn as_str(self) -> &'static str {
+    fn as_str(self) -> &'static str {
         match self {
             State::Running => "running",
             State::Aborted => "aborted",
@@ -94,7 +100,7 @@ impl Entry {
             seed: plan.seed,
             operations: results.totals()[0],
             cause: Signature::of(results).map_or(String::new(), |kind| kind.to_string()),
-            why: facts::verdict_sentence(results.verdict, &results.why).to_owned(),
+            why: verdict_sentence(results.verdict, &results.why).to_owned(),
         }
     }
 
@@ -162,7 +168,7 @@ impl Campaign {
     pub fn of(run: String, at: u64, plan: &Plan, records: &[Record], summary: &Summary) -> Self {
         let relative_path =
             |name: &String| if run.is_empty() { name.clone() } else { format!("{run}/{name}") };
-        let found = |kind: &rashomon_harness::campaign::Kind| ViolationKind {
+        let found = |kind: &Kind| ViolationKind {
             title: format!("{}: {}", kind.system, kind.signature),
             violations: kind.violations,
             runs: kind.runs,

@@ -14,41 +14,36 @@
 //!
 //! [`Results`](rashomon_harness::results::Results) holds the data, and programs read it as JSON. To
 //! add an output format, add a module, and call it from [`save`] if every run should produce it.
-//!
-//! Modules without a link are internal, and hidden from this documentation.
-//!
-//! | module | purpose |
-//! |---|---|
-//! | [`terminal`], `html` | the summary and the page of one run |
-//! | `document` | one document model, written for the terminal, as Markdown or as HTML |
-//! | `summary`, `campaign`, `hunt`, `comparison` | the results of many runs |
-//! | `finding`, `cases`, `home` | bug reports, results for CI, and the list of runs |
-//! | `topics`, `wording` | the glossary, and the sentences that all formats share |
 
-pub mod campaign;
-pub mod cases;
-pub mod comparison;
-pub mod document;
-pub mod finding;
-pub mod home;
-pub mod html;
-pub mod hunt;
-pub mod summary;
+mod campaign;
+mod cases;
+mod comparison;
+mod document;
+mod finding;
+mod home;
+mod html;
+mod hunt;
+mod summary;
 pub mod terminal;
-pub mod topics;
+mod topics;
 mod wording;
+
+#[doc(hidden)]
+#[rustfmt::skip]
+pub mod internal;
 
 use std::io;
 
-use rashomon_harness::format1::with_old_names;
+use rashomon_checker::internal::common::text::one_line;
+use rashomon_checker::internal::verdict::counterexample::OperationLine;
+use rashomon_harness::internal::run::final_readers::FINAL_READERS;
+use rashomon_harness::internal::run_files::format1::with_old_names;
+use rashomon_harness::internal::run_files::version::Versioned;
+use rashomon_harness::internal::text::text_file;
 use rashomon_harness::judge::Judged;
-use rashomon_harness::results::OperationLine;
-use rashomon_harness::run::FINAL_READERS;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_harness::version::Versioned;
 
-#[doc(hidden)]
-pub use wording::known;
+use crate::html::timeline::operations::Operations;
 
 /// An error writing a report file.
 #[derive(Debug, thiserror::Error)]
@@ -61,10 +56,10 @@ pub struct SaveError(String, #[source] io::Error);
 /// Fails if a file cannot be written.
 pub fn save(judged: &Judged, directory: &RunDir) -> Result<(), SaveError> {
     let json = format!("{:#}", with_old_names(&Versioned::new(&judged.results))).into_bytes();
-    let operations = html::Operations::of_run(&judged.history, &judged.results);
+    let operations = Operations::of_run(&judged.history, &judged.results);
     let page = html::render(&judged.results, &operations.with_messages(directory));
     for (path, contents) in [(directory.results(), json), (directory.report(), page.into())] {
-        let replaced = rashomon_harness::text_file::replace(&path, contents);
+        let replaced = text_file::replace(&path, contents);
         replaced.map_err(|error| SaveError(path.display().to_string(), error))?;
     }
     Ok(())
@@ -73,7 +68,7 @@ pub fn save(judged: &Judged, directory: &RunDir) -> Result<(), SaveError> {
 /// Returns the display name of the client that performed an operation.
 fn client_name(line: &OperationLine) -> String {
     match (&line.client, line.process.checked_sub(FINAL_READERS)) {
-        (Some(name), _) => terminal::one_line(name),
+        (Some(name), _) => one_line(name),
         (None, None) => format!("process {}", line.process),
         (None, Some(reader)) => format!("final read {}", reader + 1),
     }

@@ -6,16 +6,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::{Parser, ValueEnum};
-use rashomon_harness::campaign::{Cell, Ending, Record};
-use rashomon_harness::hunt::scheduler::Stores;
-use rashomon_harness::hunt::{Finder, Hunt, Outcome};
-use rashomon_harness::plan::{Nemesis, Request};
-use rashomon_harness::results::VerdictKind;
+use rashomon_checker::VerdictKind;
+use rashomon_harness::internal::plan::request::{Nemesis, Request};
+use rashomon_harness::internal::search::hunt::outcome::Outcome;
+use rashomon_harness::internal::search::hunt::scheduler::stores::Stores;
+use rashomon_harness::internal::search::hunt::search_space::Finder;
+use rashomon_harness::internal::search::hunt::state::Hunt;
+use rashomon_harness::internal::search::triage::record::{Cell, Ending, Record};
 use rashomon_harness::system::Unsuitable;
-use rashomon_nemesis::{FaultKind, FaultKinds, parse_duration};
-use rashomon_simulator::hunt::simulate;
-use rashomon_stores::catalogue::{BugSymptom, Mutant, Store};
-use rashomon_systems::builtin::Builtin;
+use rashomon_nemesis::internal::language::duration::parse_duration;
+use rashomon_nemesis::{FaultKind, FaultKinds};
+use rashomon_simulator::internal::search::hunt::simulate;
+use rashomon_stores::internal::catalogue::{BugSymptom, Mutant, Store};
+use rashomon_systems::internal::builtin::system::Builtin;
+use rashomon_systems::internal::registry;
 use rayon::prelude::*;
 
 #[derive(Parser)]
@@ -73,7 +77,7 @@ fn set_of(mutant: &Mutant) -> Option<Set> {
 
 /// Returns the cluster time in seconds after which the search found a violation, and the violation.
 fn search(arguments: &Arguments, store: Store, bug: &str, seed: u64) -> Option<(f64, String)> {
-    let find: Finder = |name| rashomon_systems::find(name).map_err(|it| Unsuitable(it.to_string()));
+    let find: Finder = |name| registry::find(name).map_err(|it| Unsuitable(it.to_string()));
     let stores = Stores::of(Arc::new(Builtin(store)), Some(bug), find).expect("no variants");
     let space = stores.space(None).expect("a built-in store can be hunted");
     let (mut hunt, mut elapsed) = (Hunt::default(), 0.0);

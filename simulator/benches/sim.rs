@@ -11,11 +11,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use rashomon_harness::system::Profile;
-use rashomon_simulator::checkpoints::Checkpoints;
-use rashomon_simulator::shrink::{Symptom, shrink};
-use rashomon_simulator::system::{SimError, StoresWithoutInvariants};
-use rashomon_simulator::verdict::{run_seed, run_system_seed};
-use rashomon_simulator::{RecordOptions, Recorded, Scenario, Settings, Simulated, Stores};
+use rashomon_simulator::internal::output::recorded::{RecordOptions, Recorded};
+use rashomon_simulator::internal::search::checkpoints::Checkpoints;
+use rashomon_simulator::internal::search::shrink::Symptom;
+use rashomon_simulator::internal::system::{SimError, Stores, StoresWithoutInvariants};
+use rashomon_simulator::internal::verdict::check::{run_seed, run_system_seed};
+use rashomon_simulator::shrink::shrink;
+use rashomon_simulator::{Scenario, Settings, Simulated};
 
 const SEEDS: std::ops::RangeInclusive<u64> = 1..=200;
 

@@ -7,8 +7,9 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use clap::Parser;
-use rashomon_simulator::labs::{Survey, TESTS, Test};
-use rashomon_stores::raft::mutants::Bug;
+use rashomon_simulator::internal::labs::many_seeds::Survey;
+use rashomon_simulator::internal::labs::{TESTS, Test};
+use rashomon_stores::internal::raft::mutants::Bug;
 
 /// Run the lab tests of MIT 6.824 against Raft in the simulator
 #[derive(Debug, Parser)]

@@ -1,23 +1,24 @@
 //! The systems that can be simulated: the built-in stores, and user-defined protocols.
 
-use rashomon_harness::guarantees::Guarantees;
+use rashomon_checker::verdict::Guarantees;
+use rashomon_harness::internal::plan::streams::{Stream, stream};
+use rashomon_harness::internal::run::probe::log::ProbeLog;
 use rashomon_harness::plan::Plan;
-use rashomon_harness::run::ProbeLog;
-use rashomon_harness::streams::{Stream, stream};
 use rashomon_harness::system::{Profile, Unsuitable};
 use rashomon_nemesis::{FaultKind, FaultKinds};
-use rashomon_stores::catalogue::{Store, UnknownName};
+use rashomon_stores::internal::catalogue::{Store, UnknownName};
+use rashomon_stores::internal::tuning::{Conditions, TuningError, Visitor};
 use rashomon_stores::replica::Replica;
-use rashomon_stores::tuning::{Conditions, TuningError, Visitor};
 use rashomon_stores::witness::InvariantChecker;
-use rashomon_systems::builtin;
-use rashomon_systems::builtin::parse_store;
+use rashomon_systems::internal::builtin::cluster::live_config;
+use rashomon_systems::internal::builtin::system::{self, parse_store};
 
 use super::run::Run;
-use super::{Scenario, Tuning};
 use crate::faults::churn;
 use crate::faults::random_faults::RandomFault;
 use crate::output::recorded::{RecordOptions, Recorded};
+use crate::scenario::Scenario;
+use crate::scenario::tuning::Tuning;
 use crate::search::checkpoints::Checkpoints;
 
 /// A system that scenarios can run against.
@@ -49,7 +50,6 @@ pub trait Simulated: Sync {
 
     /// Returns whether `rashomon sim --store` selects this system. If not, only the program that
     /// defines the system can repeat its runs.
-    #[doc(hidden)]
     fn is_selectable(&self) -> bool {
         false
     }
@@ -124,7 +124,7 @@ pub struct Stores;
 
 impl Simulated for Stores {
     fn profile(&self, name: &str, nodes: u16) -> Result<Profile, SimError> {
-        Ok(builtin::profile(parse_store(Tuning::split(name).0)?, nodes)?)
+        Ok(system::profile(parse_store(Tuning::split(name).0)?, nodes)?)
     }
 
     fn simulate(&self, scenario: &Scenario, record: RecordOptions) -> Result<Recorded, SimError> {
@@ -146,7 +146,6 @@ impl Simulated for Stores {
 
 /// The built-in stores without invariant checks, so that only the client history is checked.
 #[derive(Clone, Copy, Debug, Default)]
-#[doc(hidden)]
 pub struct StoresWithoutInvariants;
 
 impl Simulated for StoresWithoutInvariants {
@@ -190,7 +189,7 @@ fn visit_store<V: Visitor>(
 ) -> Result<V::Output, SimError> {
     let mut store = parse_store(Tuning::split(&scenario.store).0)?;
     if tuning == Tuning::Default {
-        return Ok(builtin::live_config(store, scenario.bug.as_deref()).visit(visitor)?);
+        return Ok(live_config(store, scenario.bug.as_deref()).visit(visitor)?);
     }
     if let (Store::Raft(settings), Tuning::Unmarked) = (&mut store, tuning) {
         settings.election = None;
@@ -260,7 +259,6 @@ impl Visitor for RunVisitor<'_> {
 ///
 /// # Errors
 /// If the plan names an unknown store.
-#[doc(hidden)]
 pub fn probe_plan(plan: &Plan, tuning: Tuning) -> Result<Option<ProbeLog>, SimError> {
     let scenario = &Scenario { store: tuning.mark(&plan.store), ..Scenario::from_plan(plan) };
     let profile = &Stores.profile(&scenario.store, scenario.nodes)?;
@@ -283,7 +281,6 @@ impl Visitor for ProbeVisitor<'_> {
 
 /// The reason why a scenario could not be simulated.
 #[derive(Debug, thiserror::Error)]
-#[doc(hidden)]
 pub enum SimError {
     /// The store is unknown.
     #[error(transparent)]

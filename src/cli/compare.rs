@@ -4,24 +4,31 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use clap::Args;
-use rashomon_harness::comparison::Comparison;
-use rashomon_harness::comparison::plan::{Mode, SharedPlan};
-use rashomon_harness::comparison::summary::{Candidate, MeasuredRun, StoreSummary};
-use rashomon_harness::format1::with_old_names;
-use rashomon_harness::plan::{self, Capabilities, Nemesis, Plan, check_schedule, random_seed};
+use rashomon_campaign::internal::options::repeatable;
+use rashomon_campaign::internal::runner::Failure;
+use rashomon_checker::internal::common::text::quote;
+use rashomon_harness::internal::plan::capabilities::Capabilities;
+use rashomon_harness::internal::plan::request::{
+    self, Nemesis, check_schedule, checked_timeout_ms, random_seed,
+};
+use rashomon_harness::internal::plan::store_name::as_given;
+use rashomon_harness::internal::run_files::format1::with_old_names;
+use rashomon_harness::internal::run_files::version::Versioned;
+use rashomon_harness::internal::search::comparison::Comparison;
+use rashomon_harness::internal::search::comparison::measured_run::MeasuredRun;
+use rashomon_harness::internal::search::comparison::plan::{Mode, SharedPlan};
+use rashomon_harness::internal::search::comparison::summary::{Candidate, StoreSummary};
+use rashomon_harness::internal::text::text_file;
+use rashomon_harness::plan::{Plan, WorkloadName};
 use rashomon_harness::run::Runner;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_harness::shell::quote;
-use rashomon_harness::text_file;
-use rashomon_harness::version::Versioned;
-use rashomon_harness::workload::WorkloadName;
 use rashomon_nemesis::{FaultKind, FaultKinds, FaultPlan, Schedule};
-use rashomon_report::comparison::format_comparison;
-use rashomon_report::html::comparison::render;
-use rashomon_report::terminal::Detail;
-use rashomon_simulator::Tuning;
+use rashomon_report::internal::comparison::format_comparison;
+use rashomon_report::internal::document::look::Detail;
+use rashomon_report::internal::html::comparison::render;
+use rashomon_simulator::internal::scenario::tuning::Tuning;
 
-use super::run_options::{RunOptions, repeatable};
+use super::run_options::RunOptions;
 use super::setup::heal;
 use super::shared::live_run::{print_new_warnings, run_and_save};
 use super::shared::progress::RunCounter;
@@ -30,7 +37,6 @@ use super::shared::system::{SelectedStore, enter_sandbox};
 use super::{
     fail, is_quiet, look, plain_look, print, print_error, print_results, verbosity, write_stderr,
 };
-use crate::campaign_runner::Failure;
 use crate::compare::{CONTENTION_SUFFIX, DATA_FILE, FurtherRuns, PAGE_FILE, simulate_all};
 use crate::exit::Exit;
 
@@ -126,7 +132,7 @@ fn common_workload(
     let resolve = |name: &str| {
         let mut workloads = Vec::new();
         for (store, candidate) in stores.iter().zip(candidates) {
-            let workload = plan::workload(&*store.0, name)?;
+            let workload = request::workload(&*store.0, name)?;
             candidate.profile.check_workload(workload)?;
             store.0.permits(workload)?;
             workloads.push(workload);
@@ -232,9 +238,7 @@ fn resolve_arguments(arguments: &CompareArguments) -> Result<Resolved, Failure> 
         concurrency: request.concurrency,
         rate: request.rate,
         time_limit_s: time.as_secs_f64(),
-        operation_timeout_ms: request
-            .operation_timeout
-            .map_or(Ok(longest), plan::checked_timeout_ms)?,
+        operation_timeout_ms: request.operation_timeout.map_or(Ok(longest), checked_timeout_ms)?,
         seed: options.plan.seed_range().map_or_else(random_seed, |seeds| *seeds.start()),
         runs,
     };
@@ -320,8 +324,7 @@ fn run_on_real_processes(
                     .without_majority_rule()
                     .waive(capabilities.comparison_waiver(&plan));
                 let load = if suffix.is_empty() { "" } else { " under contention" };
-                progress
-                    .on_run_started(format!("{}{load}, seed {seed}", plan::as_given(&plan.store)));
+                progress.on_run_started(format!("{}{load}, seed {seed}", as_given(&plan.store)));
                 let is_narrated = verbosity() == Detail::Verbose;
                 runtime.block_on(run_and_save(runner, &plan, &directory, &signals, is_narrated))
             };

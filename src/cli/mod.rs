@@ -1,6 +1,5 @@
 //! The command-line interface. Results go to standard output; progress, warnings and errors go to
 //! standard error.
-#![doc(hidden)]
 
 /// Writes a line to standard error, with control characters escaped. Write errors, such as a closed
 /// pipe after `2>&1 | head`, are ignored.
@@ -27,11 +26,11 @@ mod compare;
 mod help;
 mod hunt;
 mod maelstrom;
-pub(crate) mod results;
+mod results;
 mod run_options;
-pub(crate) mod setup;
-pub(crate) mod shared;
-mod sim;
+mod setup;
+mod shared;
+pub mod sim;
 mod test;
 mod zoo;
 
@@ -45,20 +44,20 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use clap::error::ErrorKind;
 use clap::{Arg, ArgMatches, CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
-use rashomon_harness::campaign::{Shard, ShardError};
-use rashomon_harness::format1;
-use rashomon_harness::system::redaction::{redact_json, redact_output};
-use rashomon_harness::version::{self, Versioned};
-use rashomon_nemesis::shortage::{WANTED_OPEN_FILES, raise_open_file_limit};
-use rashomon_report::terminal::{Detail, Look, Styled, one_line, printable};
+use rashomon_campaign::internal::output::OutputKind;
+use rashomon_checker::internal::common::text::one_line;
+use rashomon_harness::internal::run_files::format1;
+use rashomon_harness::internal::run_files::redaction::{redact_json, redact_output};
+use rashomon_harness::internal::run_files::version::{self, Versioned};
+use rashomon_harness::internal::search::campaign::plan::{Shard, ShardError};
+use rashomon_nemesis::internal::os::shortage::{WANTED_OPEN_FILES, raise_open_file_limit};
+use rashomon_report::internal::document::look::{Detail, Look};
+use rashomon_report::internal::document::styled::Styled;
+use rashomon_report::internal::terminal::run_summary::printable;
 use serde::Serialize;
 
 use crate::exit::Exit;
-use crate::output::OutputKind;
 use run_options::scope;
-
-pub use rashomon_campaign::Test;
-pub use sim::seeds;
 
 /// The version and the commit, from `build.rs`.
 const VERSION: &str = env!("RASHOMON_VERSION");

@@ -1,19 +1,20 @@
 //! `rashomon test`: executes one run against a store and prints the verdict.
 
 use clap::{ArgAction, Args};
-use rashomon_harness::guarantees::Guarantees;
+use rashomon_campaign::internal::runner::Failure;
+use rashomon_checker::verdict::Guarantees;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_simulator::verdict::run_tuned_plan;
-use rashomon_simulator::{Stores, Tuning};
-use rashomon_stores::raft::ReadMode;
-use rashomon_systems::builtin::parse_store;
+use rashomon_simulator::internal::scenario::tuning::Tuning;
+use rashomon_simulator::internal::system::Stores;
+use rashomon_simulator::internal::verdict::check::run_plan;
+use rashomon_stores::internal::raft::read::ReadMode;
+use rashomon_systems::internal::builtin::system::parse_store;
 
 use super::run_options::RunOptions;
 use super::shared::live_run::{LiveRunOptions, execute_plan, report_run};
 use super::shared::system::{SelectedStore, enter_sandbox};
 use super::{fail, sim, zoo};
-use crate::campaign_runner::Failure;
 use crate::exit::Exit;
 
 /// Run a cluster, inject faults, and check the client history
@@ -42,7 +43,7 @@ impl TestArguments {
         let has_local_reads = self.options.reads == Some(ReadMode::Local);
         request.expect = request.expect.or(has_local_reads.then(Guarantees::linearizable));
         let plan = request.plan(&*store.0)?;
-        let mut notes = request.notes_for(&*store.0, &plan);
+        let mut notes = request.notes(&*store.0, &plan);
         if parse_store(&plan.store).is_ok() {
             notes.extend(store.0.setup_notes());
         } else if self.trace_nodes {
@@ -76,7 +77,7 @@ pub(super) fn run(arguments: &TestArguments) -> Exit {
 
 /// Simulates `plan` with the store's settings of a live run, and reports it like one.
 fn simulate(plan: &Plan, output: &LiveRunOptions) -> Exit {
-    let mut run = match run_tuned_plan(&Stores, plan, Tuning::Default) {
+    let mut run = match run_plan(&Stores, plan, Tuning::Default) {
         Ok(run) => run,
         Err(error) => return fail(Exit::Bug, &error),
     };
@@ -92,10 +93,11 @@ mod tests {
 
     use proptest::prelude::*;
     use proptest::sample::{select, subsequence};
+    use rashomon_harness::internal::run_files::version;
+    use rashomon_harness::plan::WorkloadName;
     use rashomon_harness::system::Profile;
-    use rashomon_harness::workload::WorkloadName;
     use rashomon_nemesis::{FaultKind, FaultKinds, FaultPlan, Schedule};
-    use rashomon_stores::catalogue::Store;
+    use rashomon_stores::internal::catalogue::Store;
 
     use super::*;
     use crate::cli::{Command, parse};
@@ -176,7 +178,7 @@ mod tests {
                         }
                     };
                     Plan {
-                        version: rashomon_harness::version::current().into(),
+                        version: version::current().into(),
                         store: profile.name.clone(),
                         bug: bug.clone(),
                         guarantees: profile.guarantees.clone(),

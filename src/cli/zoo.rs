@@ -7,8 +7,8 @@ use std::thread;
 use std::time::Duration;
 
 use clap::Args;
-use rashomon_nemesis::parse_duration;
-use rashomon_stores::catalogue::{Mutant, Store, UnknownName};
+use rashomon_nemesis::internal::language::duration::parse_duration;
+use rashomon_stores::internal::catalogue::{Mutant, Store, UnknownName};
 use serde::Serialize;
 
 use super::shared::signals::Signals;

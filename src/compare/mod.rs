@@ -1,5 +1,4 @@
 //! Runs a simulated comparison on all cores, and rebuilds a stored comparison.
-#![doc(hidden)]
 
 pub(crate) mod stored;
 
@@ -7,15 +6,19 @@ use std::ops::ControlFlow;
 use std::path::Path;
 use std::{fs, thread};
 
-use rashomon_harness::comparison::plan::SharedPlan;
-use rashomon_harness::comparison::summary::{Candidate, MeasuredRun, StoreSummary};
+use rashomon_harness::internal::plan::capabilities::Capabilities;
+use rashomon_harness::internal::run::probe::log::ProbeLog;
+use rashomon_harness::internal::search::comparison::measured_run::MeasuredRun;
+use rashomon_harness::internal::search::comparison::plan::SharedPlan;
+use rashomon_harness::internal::search::comparison::summary::{Candidate, StoreSummary};
+use rashomon_harness::internal::search::pool;
 use rashomon_harness::judge::Judged;
-use rashomon_harness::plan::{Capabilities, Plan};
-use rashomon_harness::run::ProbeLog;
+use rashomon_harness::plan::Plan;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_simulator::system::{Stores, probe_plan};
-use rashomon_simulator::verdict::{CheckedRun, run_tuned_plan};
-use rashomon_simulator::{Tuning, pool};
+use rashomon_simulator::internal::scenario::tuning::Tuning;
+use rashomon_simulator::internal::system::{Stores, probe_plan};
+use rashomon_simulator::internal::verdict::check::run_plan;
+use rashomon_simulator::verdict::CheckedRun;
 
 /// The files in a comparison's directory.
 pub(crate) const DATA_FILE: &str = "comparison.json";
@@ -41,22 +44,8 @@ struct SeedRuns {
 }
 
 /// Simulates every run of every store in `candidates`. If the directory `place` is given, each
-/// store's first run is saved there.
-///
-/// # Errors
-/// Returns the first error, in order of stores and seeds.
-pub fn simulate(
-    shared: &SharedPlan,
-    candidates: &[Candidate],
-    place: Option<&Path>,
-) -> Result<Vec<StoreSummary>, Failure> {
-    let (summaries, unsaved) =
-        simulate_all(shared, candidates, place, FurtherRuns::default(), Tuning::Default)?;
-    unsaved.into_iter().next().map_or(Ok(summaries), Err)
-}
-
-/// Like [`simulate`], but errors from saving runs are returned together with the results, so that
-/// they cannot hide a violation.
+/// store's first run is saved there. Errors from saving runs are returned together with the results,
+/// so that they cannot hide a violation.
 pub(crate) fn simulate_all(
     shared: &SharedPlan,
     candidates: &[Candidate],
@@ -76,8 +65,8 @@ pub(crate) fn simulate_all(
             let place = place.filter(|_| seed == shared.seed);
             let directory = |suffix| Some(place?.join(directory_name.clone() + suffix));
             let mut simulate = |plan: &Plan, suffix| {
-                let mut run = run_tuned_plan(&Stores, plan, tuning)
-                    .map_err(|error| format!("{name}: {error}"))?;
+                let mut run =
+                    run_plan(&Stores, plan, tuning).map_err(|error| format!("{name}: {error}"))?;
                 store
                     .comparison_waiver(plan)
                     .into_iter()

@@ -6,17 +6,21 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use rashomon_checker::history::{ReadOptions, load_file};
-use rashomon_harness::comparison::Comparison;
-use rashomon_harness::comparison::plan::{Mode, SharedPlan};
-use rashomon_harness::comparison::summary::{Candidate, MeasuredRun, StoreSummary};
-use rashomon_harness::guarantees::Guarantees;
+use rashomon_checker::VerdictKind;
+use rashomon_checker::internal::history::read::{ReadOptions, load_file};
+use rashomon_checker::verdict::Guarantees;
+use rashomon_harness::internal::run::probe::log::ProbeLog;
+use rashomon_harness::internal::search::comparison::Comparison;
+use rashomon_harness::internal::search::comparison::measured_run::MeasuredRun;
+use rashomon_harness::internal::search::comparison::plan::{Mode, SharedPlan};
+use rashomon_harness::internal::search::comparison::summary::{Candidate, StoreSummary};
 use rashomon_harness::judge::Judged;
-use rashomon_harness::results::{Results, VerdictKind};
-use rashomon_harness::run::ProbeLog;
+use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_simulator::scenario::ScenarioFile;
-use rashomon_simulator::{Simulated, Stores, Tuning};
+use rashomon_simulator::Simulated;
+use rashomon_simulator::internal::scenario::file::ScenarioFile;
+use rashomon_simulator::internal::scenario::tuning::Tuning;
+use rashomon_simulator::internal::system::Stores;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use rashomon_nemesis::{CleanupJournal, ProcessClock};
+use rashomon_nemesis::internal::inject::clock::ProcessClock;
+use rashomon_nemesis::internal::os::journal::CleanupJournal;
 
 use super::process_probes::start_idle_process;
 use super::{Area, ProbeReport, ProbeResult, fail};

@@ -5,7 +5,10 @@ use std::fs::{self, File};
 use std::io::{ErrorKind, Write};
 use std::path::Path;
 
-use rashomon_nemesis::{CleanupJournal, DiskError, FsyncFault, FsyncInjector, Volume};
+use rashomon_nemesis::internal::inject::disk::DiskError;
+use rashomon_nemesis::internal::inject::disk::fsync_faults::{FsyncFault, FsyncInjector};
+use rashomon_nemesis::internal::inject::disk::volume::Volume;
+use rashomon_nemesis::internal::os::journal::CleanupJournal;
 
 use super::process_probes::start_idle_process;
 use super::scratch_dir::ScratchDir;

@@ -4,31 +4,26 @@
 //! The probes only affect processes, namespaces and files created for them. These are removed at
 //! the end, even after a signal. If the process is killed, `rashomon heal` removes them using the
 //! journal in the scratch directory.
-#![doc(hidden)]
 
 #[cfg(target_os = "linux")]
 mod clock_probes;
 #[cfg(target_os = "linux")]
 mod disk_probes;
 #[cfg(target_os = "linux")]
-mod network_probes;
+pub(crate) mod network_probes;
 mod process_probes;
-mod scratch_dir;
-mod user_namespaces;
+pub(crate) mod scratch_dir;
+pub(crate) mod user_namespaces;
 
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use rashomon_harness::system::System;
-use rashomon_nemesis::Tool;
-use scratch_dir::ScratchDir;
+use rashomon_nemesis::internal::os::tool::Tool;
 use serde::{Deserialize, Serialize};
 
-pub(crate) use scratch_dir::heal_abandoned;
-pub(crate) use user_namespaces::apparmor_profile;
-#[cfg(target_os = "linux")]
-pub(crate) use {network_probes::describe_protection, user_namespaces::check_namespaces};
+use scratch_dir::ScratchDir;
 
 /// The label of the report about what only namespaces allow. It is present only if they are missing.
 pub(crate) const MOUNTS: &str = "images, Compose files, host names";
@@ -42,7 +37,7 @@ pub(crate) type ProbeResult = Result<String, Failure>;
 /// A group of faults that share a target and an injection mechanism.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Area {
+pub(crate) enum Area {
     /// The binary that a store's nodes run.
     Program,
     /// Network faults for built-in stores, injected by TCP proxies.
@@ -64,7 +59,7 @@ pub enum Area {
 
 impl Area {
     /// Returns the heading under which `rashomon doctor` lists this group of faults.
-    pub fn title(self) -> &'static str {
+    pub(crate) fn title(self) -> &'static str {
         match self {
             Area::Program => "node binary",
             Area::Links => "network faults for built-in stores (TCP proxies)",
@@ -80,10 +75,10 @@ impl Area {
 
 /// The result of probing one fault, or a group of related faults.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ProbeReport {
+pub(crate) struct ProbeReport {
     /// The group that the faults belong to.
     pub area: Area,
-    /// Names of the faults. Verbs have their [original spelling](rashomon_nemesis::verbs), because
+    /// Names of the faults. Verbs have their [original spelling](rashomon_nemesis::internal::language::verbs), because
     /// programs read this field.
     pub faults: String,
     /// Whether the faults work.
@@ -94,7 +89,7 @@ pub struct ProbeReport {
 
 /// The results of all probes on one machine.
 #[derive(Clone, Debug, Serialize)]
-pub struct Diagnosis {
+pub(crate) struct Diagnosis {
     /// Schema version of the JSON output.
     pub schema: u32,
     /// The operating system.
@@ -126,7 +121,7 @@ impl ProbeReport {
 ///
 /// # Errors
 /// Fails if the scratch directory cannot be created.
-pub async fn examine(stop: &AtomicBool) -> Result<Diagnosis, Failure> {
+pub(crate) async fn examine(stop: &AtomicBool) -> Result<Diagnosis, Failure> {
     let scratch = ScratchDir::create()?;
     let kernel = std::fs::read_to_string("/proc/sys/kernel/osrelease").ok();
     #[cfg(unix)]
@@ -165,12 +160,12 @@ async fn run_linux_probes(
 /// Runs the probes that need a sandbox. `rashomon doctor` calls this after re-executing itself in
 /// one.
 #[cfg(target_os = "linux")]
-pub async fn examine_inside(area: Area) -> Vec<ProbeReport> {
+pub(crate) async fn examine_inside(area: Area) -> Vec<ProbeReport> {
     network_probes::probe_all(area).await
 }
 
 /// Returns `true` if testing `system` uses the group of faults `area`.
-pub fn is_relevant(system: &dyn System, area: Area) -> bool {
+pub(crate) fn is_relevant(system: &dyn System, area: Area) -> bool {
     match area {
         Area::Program => true,
         Area::Processes | Area::Clocks | Area::Hosts => system.needs_hosts(),
@@ -190,7 +185,7 @@ pub(crate) fn prevents_runs(finding: &ProbeReport) -> bool {
 
 /// Checks that the binary of `system` is installed, and reports its version. Returns `None` if the
 /// store has no binary of its own, and lacks no program.
-pub fn find_program(system: &dyn System) -> Option<ProbeReport> {
+pub(crate) fn find_program(system: &dyn System) -> Option<ProbeReport> {
     let probe = match system.program() {
         Ok(None) => Err(Tool::installation_advice(&system.missing_programs())?.into()),
         Ok(Some(program)) => Ok(format!("{}{}", program.display(), version_suffix(&program))),

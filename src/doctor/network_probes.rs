@@ -7,13 +7,20 @@ use std::process::{Command, Output, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use rashomon_nemesis::hosts::{
-    CommandHost, Hosts, HostsError, Protection, PublishedPort, has_namespaces, privileged_sandbox,
-    sandbox, sandbox_without_namespaces,
+use rashomon_nemesis::internal::inject::hosts::command_host::CommandHost;
+use rashomon_nemesis::internal::inject::hosts::command_host::published_ports::PublishedPort;
+use rashomon_nemesis::internal::inject::hosts::loopback::protection::Protection;
+use rashomon_nemesis::internal::inject::hosts::loopback::sandbox::{
+    has_namespaces, sandbox_without_namespaces,
 };
-use rashomon_nemesis::{Action, CleanupJournal, Identity, Node};
+use rashomon_nemesis::internal::inject::hosts::sandbox::{privileged_sandbox, sandbox};
+use rashomon_nemesis::internal::inject::hosts::{Hosts, HostsError};
+use rashomon_nemesis::internal::os::journal::CleanupJournal;
+use rashomon_nemesis::internal::os::journal::identity::Identity;
+use rashomon_nemesis::{Action, Node};
 
-use super::{Area, Failure, MOUNTS, ProbeReport, ProbeResult, check_namespaces, fail};
+use super::user_namespaces::check_namespaces;
+use super::{Area, Failure, MOUNTS, ProbeReport, ProbeResult, fail};
 
 const N1: Node = Node(1);
 const N2: Node = Node(2);

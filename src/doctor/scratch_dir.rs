@@ -8,7 +8,9 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use rashomon_nemesis::{CleanupJournal, HealError, Identity, heal};
+use rashomon_nemesis::internal::os::journal::CleanupJournal;
+use rashomon_nemesis::internal::os::journal::heal::{HealError, heal};
+use rashomon_nemesis::internal::os::journal::identity::Identity;
 
 use super::Failure;
 
@@ -105,6 +107,8 @@ fn is_owned_by_user(entry: &fs::DirEntry) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use rashomon_nemesis::internal::os::journal::identity::Identity;
+
     use super::*;
 
     #[test]

@@ -16,9 +16,14 @@ const DOCKER_OPTIONS: &str = "--security-opt seccomp=unconfined --security-opt a
 /// Checks that a `sandbox` with namespaces can be created. Otherwise returns the reason and the remedy.
 #[cfg(target_os = "linux")]
 pub(crate) fn check_namespaces(
-    sandbox: fn(&Path) -> Result<std::process::Command, rashomon_nemesis::hosts::HostsError>,
+    sandbox: fn(
+        &Path,
+    ) -> Result<
+        std::process::Command,
+        rashomon_nemesis::internal::inject::hosts::HostsError,
+    >,
 ) -> Result<(), String> {
-    use rashomon_nemesis::Tool;
+    use rashomon_nemesis::internal::os::tool::Tool;
 
     if let Some(advice) = Tool::installation_advice(&Tool::missing(&Tool::SANDBOX)) {
         return Err(advice);
@@ -49,7 +54,7 @@ fn describe_missing_permission(read: &dyn Fn(&str) -> Option<String>, binary: &P
              `{} doctor --apparmor-profile | sudo tee /etc/apparmor.d/rashomon && \
              sudo apparmor_parser -r /etc/apparmor.d/rashomon`; for all programs until the next boot, \
              `sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0`",
-            rashomon_harness::shell::quote(binary.display())
+            rashomon_checker::internal::common::text::quote(binary.display())
         )
     } else {
         format!(

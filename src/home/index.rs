@@ -19,18 +19,19 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use flate2::read::MultiGzDecoder;
-use rashomon_checker::history::Rotated;
-use rashomon_harness::plan::PlanFile;
+use rashomon_campaign::internal::output::OutputKind;
+use rashomon_checker::internal::common::sort;
+use rashomon_checker::internal::history::loading::rotated::Rotated;
+use rashomon_harness::internal::plan::file::PlanFile;
+use rashomon_harness::internal::run_files::version::Versioned;
 use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_harness::version::Versioned;
-use rashomon_report::home::{Campaign, Entry, Home, State};
+use rashomon_report::internal::home::{Campaign, Entry, Home, State};
 use rayon::prelude::*;
 use serde::{Deserialize, Serialize};
 
 use super::summaries;
 use crate::compare::DATA_FILE;
-use crate::output::OutputKind;
 
 /// File name of the index.
 const INDEX_FILE: &str = "index.json";
@@ -86,7 +87,7 @@ impl CachedRun {
 
 /// An index of the runs and campaigns in a directory.
 #[derive(Debug)]
-pub struct Index {
+pub(crate) struct Index {
     directory: PathBuf,
     runs: BTreeMap<String, CachedRun>,
     campaigns: BTreeMap<String, (Vec<FileStamp>, Campaign)>,
@@ -99,7 +100,7 @@ pub struct Index {
 
 /// The changes found by [`Index::refresh`].
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
-pub struct Changes {
+pub(crate) struct Changes {
     /// New or changed runs.
     pub runs: Vec<Entry>,
     /// Names of the runs that were removed.
@@ -111,14 +112,14 @@ pub struct Changes {
 
 impl Changes {
     /// Returns `true` if nothing has changed.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.runs.is_empty() && self.gone.is_empty() && self.campaigns.is_none()
     }
 }
 
 impl Index {
     /// Loads the index of `directory` and brings it up to date.
-    pub fn open(directory: &Path) -> Self {
+    pub(crate) fn open(directory: &Path) -> Self {
         let text = fs::read(directory.join(INDEX_FILE)).unwrap_or_default();
         let saved = serde_json::from_slice::<IndexFile<_>>(&text).ok();
         let mut runs: BTreeMap<String, CachedRun> =
@@ -137,13 +138,13 @@ impl Index {
     /// Returns `true` if a run is in progress, or a directory of runs has changed. The check reads
     /// few files regardless of the number of runs, so it can miss a change inside a run's
     /// directory.
-    pub fn may_have_changed(&self) -> bool {
+    pub(crate) fn may_have_changed(&self) -> bool {
         self.runs.values().any(CachedRun::is_running)
             || self.parents.iter().any(|(path, stamp)| directory_stamp(path) != *stamp)
     }
 
     /// Reads the runs and campaigns that have changed, and returns the changes.
-    pub fn refresh(&mut self) -> Changes {
+    pub(crate) fn refresh(&mut self) -> Changes {
         let found = RunDirectories::scan(&self.directory);
         self.parents =
             found.parents.iter().map(|path| (path.clone(), directory_stamp(path))).collect();
@@ -213,31 +214,29 @@ impl Index {
     }
 
     /// Returns the runs, newest first.
-    pub fn runs(&self) -> Vec<Entry> {
+    pub(crate) fn runs(&self) -> Vec<Entry> {
         let mut runs: Vec<Entry> =
             self.runs.values().filter_map(|cached| cached.entry.clone()).collect();
-        rashomon_checker::sort::with(&mut runs, |one, other| {
-            (other.at, &other.run).cmp(&(one.at, &one.run))
-        });
+        sort::with(&mut runs, |one, other| (other.at, &other.run).cmp(&(one.at, &one.run)));
         runs
     }
 
     /// Returns the names of the runs that are not listed, because their results or plan cannot be
     /// read.
-    pub fn unreadable(&self) -> impl Iterator<Item = &str> {
+    pub(crate) fn unreadable(&self) -> impl Iterator<Item = &str> {
         self.runs.iter().filter(|(_, cached)| cached.entry.is_none()).map(|(name, _)| name.as_str())
     }
 
     /// Returns the campaigns, hunts and comparisons, newest first.
-    pub fn campaigns(&self) -> Vec<Campaign> {
+    pub(crate) fn campaigns(&self) -> Vec<Campaign> {
         let mut all: Vec<Campaign> =
             self.campaigns.values().map(|(_, campaign)| campaign.clone()).collect();
-        rashomon_checker::sort::by(&mut all, |campaign| std::cmp::Reverse(campaign.at));
+        sort::by(&mut all, |campaign| std::cmp::Reverse(campaign.at));
         all
     }
 
     /// Returns all runs and campaigns, for the home page.
-    pub fn home(&self) -> Home {
+    pub(crate) fn home(&self) -> Home {
         let directory = self.directory.display().to_string();
         Home { place: directory, runs: self.runs(), campaigns: self.campaigns() }
     }
@@ -375,13 +374,17 @@ fn estimate_operations(history: &Path) -> io::Result<usize> {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use flate2::Compression;
     use flate2::write::GzEncoder;
-    use rashomon_harness::campaign;
-    use rashomon_harness::comparison::plan::Mode;
-    use rashomon_simulator::verdict::run_seed;
-    use rashomon_simulator::{RecordOptions, Settings, Simulated, Stores};
+    use rashomon_harness::internal::search::campaign::log::Log;
+    use rashomon_harness::internal::search::campaign::plan::{Plan, Shard};
+    use rashomon_harness::internal::search::comparison::plan::Mode;
+    use rashomon_simulator::internal::output::recorded::RecordOptions;
+    use rashomon_simulator::internal::system::Stores;
+    use rashomon_simulator::internal::verdict::check::run_seed;
+    use rashomon_simulator::{Settings, Simulated};
+
+    use super::*;
 
     fn simulate_and_save(parent: &Path, seed: u64) -> PathBuf {
         let profile = Stores.profile("single", 1).expect("a known store");
@@ -454,10 +457,10 @@ mod tests {
     #[test]
     fn campaign_time_is_that_of_its_last_run() {
         let directory = tempfile::tempdir().expect("a directory");
-        let (manner, schema) = (Mode::Sim, campaign::Plan::SCHEMA);
+        let (manner, schema) = (Mode::Sim, Plan::SCHEMA);
         let (first, last, repeat, shards) = (1, 1, 1, 1);
-        let plan = campaign::Plan { schema, manner, parts: vec![], first, last, repeat, shards };
-        campaign::Log::open(directory.path(), &plan, campaign::Shard::WHOLE).expect("a log");
+        let plan = Plan { schema, manner, parts: vec![], first, last, repeat, shards };
+        Log::open(directory.path(), &plan, Shard::WHOLE).expect("a log");
         let records = fs::File::options().append(true).open(directory.path().join("runs.jsonl"));
         let at = UNIX_EPOCH + Duration::from_secs(1_700_000_000);
         records.and_then(|file| file.set_modified(at)).expect("the modification time can be set");

@@ -1,8 +1,7 @@
 //! The web page that lists saved runs (`rashomon serve`): its index of runs, its web server and its
 //! static export.
-#![doc(hidden)]
 
-pub mod index;
-pub mod server;
-pub mod site;
+pub(crate) mod index;
+pub(crate) mod server;
+pub(crate) mod site;
 mod summaries;

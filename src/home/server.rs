@@ -22,7 +22,7 @@ use axum::response::{Html, IntoResponse, Redirect, Response};
 use axum::routing::get;
 use futures_util::stream::{Stream, unfold};
 use percent_encoding::percent_decode_str;
-use rashomon_report::html::home::{render, render_files};
+use rashomon_report::internal::html::home::{render, render_files};
 use tokio::net::TcpListener;
 use tokio::sync::broadcast;
 
@@ -64,7 +64,7 @@ impl ServerState {
 ///
 /// # Errors
 /// Fails if the host is unknown or the address cannot be bound.
-pub async fn serve(
+pub(crate) async fn serve(
     root: &Path,
     host: &str,
     port: u16,

@@ -4,22 +4,23 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
-use rashomon_checker::history::Rotated;
+use rashomon_campaign::internal::output::{self, OutputKind, path_stays_inside_root};
+use rashomon_checker::internal::history::loading::rotated::Rotated;
+use rashomon_harness::internal::text::text_file;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_report::html::home::render;
-use rashomon_report::summary::BUG_REPORT_FILE;
+use rashomon_report::internal::html::home::render;
+use rashomon_report::internal::summary::entry::BUG_REPORT_FILE;
 
 use super::index::Index;
 use super::summaries;
 use crate::compare::DATA_FILE;
-use crate::output::{self, OutputKind, path_stays_inside_root};
 
 /// Writes the home page of the runs in `root` to `site`, and copies the files that it links to.
 /// Returns the number of runs.
 ///
 /// # Errors
 /// Fails if a file cannot be read or written.
-pub fn write(root: &Path, site: &Path) -> io::Result<usize> {
+pub(crate) fn write(root: &Path, site: &Path) -> io::Result<usize> {
     let page = site.join("index.html");
     OutputKind::Page.check(&page)?;
     let is_site = page.is_file();
@@ -53,7 +54,7 @@ pub fn write(root: &Path, site: &Path) -> io::Result<usize> {
                 {
                     return Err(output::already_exists_error(refusal));
                 }
-                rashomon_harness::text_file::replace(&copy, fs::read(file)?)?;
+                text_file::replace(&copy, fs::read(file)?)?;
             }
         }
     }

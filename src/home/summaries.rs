@@ -3,14 +3,21 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use rashomon_harness::campaign::{Ending, Loaded, Summary};
-use rashomon_report::campaign::short;
-use rashomon_report::home::Campaign;
-use rashomon_report::html::comparison;
-use rashomon_report::summary::{Stage, SummaryView};
+use rashomon_campaign::internal::runner::Failure;
+use rashomon_campaign::internal::runner::page::render_page;
+use rashomon_campaign::internal::runner::reported::applied_issues;
+use rashomon_campaign::internal::runner::stored::Stored;
+use rashomon_harness::internal::search::campaign::log::Loaded;
+use rashomon_harness::internal::search::campaign::summary::Summary;
+use rashomon_harness::internal::search::triage::record::Ending;
+use rashomon_report::internal::campaign::short;
+use rashomon_report::internal::home::Campaign;
+use rashomon_report::internal::html::comparison;
+use rashomon_report::internal::summary::SummaryView;
+use rashomon_report::internal::summary::page::Stage;
 
-use crate::campaign_runner::{Failure, Stored, applied_issues, render_page};
-use crate::compare::{self, stored::StoredComparison};
+use crate::compare;
+use crate::compare::stored::StoredComparison;
 
 /// The name under which a directory's page is served or exported. Its own `index.html` may be
 /// missing or out of date, and the home page needs that name.

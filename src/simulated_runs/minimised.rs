@@ -3,17 +3,20 @@
 use std::io;
 use std::path::Path;
 
-use rashomon_campaign::runner::minimised::{DIRECTORY, describe, replay_command};
-use rashomon_campaign::runner::{Failure, MinimisingTask};
-use rashomon_harness::campaign::{Minimised, MinimisedRun};
-use rashomon_harness::text_file;
-use rashomon_simulator::scenario::ScenarioFile;
-use rashomon_simulator::shorten::shorten;
-use rashomon_simulator::verdict::run_scenario;
-use rashomon_simulator::{RecordOptions, Scenario, Settings, Stores};
+use rashomon_campaign::internal::output;
+use rashomon_campaign::internal::runner::Failure;
+use rashomon_campaign::internal::runner::minimised::{DIRECTORY, describe, replay_command};
+use rashomon_campaign::internal::runner::simulated::MinimisingTask;
+use rashomon_harness::internal::search::campaign::minimised::{Minimised, MinimisedRun};
+use rashomon_harness::internal::text::text_file;
+use rashomon_simulator::internal::output::recorded::RecordOptions;
+use rashomon_simulator::internal::scenario::file::ScenarioFile;
+use rashomon_simulator::internal::search::shorten::shorten;
+use rashomon_simulator::internal::system::Stores;
+use rashomon_simulator::internal::verdict::check::run_scenario;
+use rashomon_simulator::{Scenario, Settings};
 
 use super::save_report;
-use crate::output;
 
 pub(super) fn minimise(
     settings: &Settings,

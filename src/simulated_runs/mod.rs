@@ -4,22 +4,27 @@ mod minimised;
 
 use std::path::Path;
 
-use rashomon_campaign::runner::{
-    Failure, MinimisingTask, Observer, SimulatedJob, record_with_error, record_with_verdict,
-};
-use rashomon_harness::campaign::{Cell, Ending, MinimisedRun, Record, Signature};
+use rashomon_campaign::internal::output;
+use rashomon_campaign::internal::runner::records::{record_with_error, record_with_verdict};
+use rashomon_campaign::internal::runner::simulated::{MinimisingTask, SimulatedJob};
+use rashomon_campaign::internal::runner::{Failure, Observer};
+use rashomon_checker::internal::common::text::quote;
+use rashomon_harness::internal::judge::signature::Signature;
+use rashomon_harness::internal::search::campaign::minimised::MinimisedRun;
+use rashomon_harness::internal::search::triage::evidence::Line;
+use rashomon_harness::internal::search::triage::record::{Cell, Ending, Record};
 use rashomon_harness::judge::Judged;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_harness::shell::quote;
-use rashomon_harness::triage::Line;
 use rashomon_report::save;
-use rashomon_simulator::campaign::simulate;
-use rashomon_simulator::environment::simulated_kinds_of;
-use rashomon_simulator::verdict::{CheckedRun, run_seed};
-use rashomon_simulator::{RecordOptions, Settings, Stores};
-
-use crate::output;
+use rashomon_simulator::Settings;
+use rashomon_simulator::internal::output::recorded::RecordOptions;
+use rashomon_simulator::internal::scenario::environment::kinds::simulated_kinds_of;
+use rashomon_simulator::internal::search::campaign::simulate;
+use rashomon_simulator::internal::search::hunt;
+use rashomon_simulator::internal::system::Stores;
+use rashomon_simulator::internal::verdict::check::run_seed;
+use rashomon_simulator::verdict::CheckedRun;
 
 /// A campaign's job with these settings.
 pub(crate) struct Simulated(pub(crate) Settings);
@@ -59,7 +64,7 @@ pub(crate) fn simulate_plan(
     directory: &Path,
     observer: &dyn Observer,
 ) -> Record {
-    let mut run = match rashomon_simulator::hunt::simulate(plan) {
+    let mut run = match hunt::simulate(plan) {
         Ok(run) => run,
         Err(error) => return record_with_error(cell, plan.seed, Ending::Bug, &error, ""),
     };

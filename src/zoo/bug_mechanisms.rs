@@ -1,11 +1,11 @@
 //! Measures whether a report's diagnosis points to the protocol mechanism, such as elections or
 //! snapshots, that a planted bug breaks.
 //!
-//! A diagnosis lists suspected mechanisms from [`rashomon_harness::cause::suspects`]. The table
+//! A diagnosis lists suspected mechanisms from [`suspects`](rashomon_harness::internal::judge::cause::suspects). The table
 //! here lists the planted bugs that break each of them. It is used only for this measurement:
 //! reports never know which bug was planted.
 
-use rashomon_harness::cause::Cause;
+use rashomon_harness::internal::judge::cause::Cause;
 
 /// Lines of the form `MECHANISM: BUG BUG …`, which list the planted bugs that break each protocol
 /// mechanism. A bug may appear under two mechanisms.

@@ -5,35 +5,36 @@
 //! client history, so its runs have invariant checking turned off. A second search, with invariants
 //! on and no history check, measures how soon the invariants would have found it. A control runs
 //! with both checks, and neither may report anything.
-#![doc(hidden)]
 
 mod bug_mechanisms;
 mod seed_search;
-pub mod table;
+pub(crate) mod table;
 #[cfg(test)]
 mod tests;
 
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
-use rashomon_harness::cause::Cause;
-use rashomon_harness::guarantees::{Row, Status};
-use rashomon_harness::results::VerdictKind;
-use rashomon_nemesis::ParseError;
-use rashomon_simulator::choices::{ANY, Choices};
-use rashomon_simulator::environment::supported_kinds;
-use rashomon_simulator::system::{Simulated, Stores, StoresWithoutInvariants};
-use rashomon_simulator::verdict::{CheckedRun, SeedError, run_scenario};
-use rashomon_simulator::{RecordOptions, Scenario, Settings};
-use rashomon_stores::catalogue::{BugSymptom, Mutant, Store};
-use rashomon_systems::builtin;
+use rashomon_checker::VerdictKind;
+use rashomon_checker::internal::verdict::guarantees::{Row, Status};
+use rashomon_harness::internal::judge::cause::Cause;
+use rashomon_nemesis::internal::language::syntax::ParseError;
+use rashomon_simulator::internal::output::recorded::RecordOptions;
+use rashomon_simulator::internal::scenario::choices::{ANY, Choices};
+use rashomon_simulator::internal::scenario::environment::kinds::supported_kinds;
+use rashomon_simulator::internal::system::{Stores, StoresWithoutInvariants};
+use rashomon_simulator::internal::verdict::check::run_scenario;
+use rashomon_simulator::verdict::{CheckedRun, SeedError};
+use rashomon_simulator::{Scenario, Settings, Simulated};
+use rashomon_stores::internal::catalogue::{BugSymptom, Mutant, Store};
+use rashomon_systems::internal::builtin::system;
 use serde::Serialize;
 
 use seed_search::{SeedSearchLimits, SeedSearchResult, find_lowest_failing_seed};
 
 /// Limits on the search for one planted bug.
 #[derive(Clone, Copy, Debug)]
-pub struct SearchLimits {
+pub(crate) struct SearchLimits {
     /// Number of threads.
     pub jobs: usize,
     /// Maximum wall-clock time to search for one planted bug.
@@ -64,7 +65,7 @@ impl Default for SearchLimits {
 /// The outcome of testing a planted bug, or a harmless change that checks for false positives.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Outcome {
+pub(crate) enum Outcome {
     /// The planted bug was found, as expected.
     Caught,
     /// The planted bug was not found within the limits.
@@ -77,7 +78,7 @@ pub enum Outcome {
 
 impl Outcome {
     /// Returns the name shown in tables. Unexpected outcomes are in upper case.
-    pub fn as_str(self) -> &'static str {
+    pub(crate) fn as_str(self) -> &'static str {
         match self {
             Outcome::Caught => "caught",
             Outcome::Escaped => "ESCAPED",
@@ -87,14 +88,14 @@ impl Outcome {
     }
 
     /// Returns `true` if the outcome is the expected one.
-    pub fn is_good(self) -> bool {
+    pub(crate) fn is_good(self) -> bool {
         matches!(self, Outcome::Caught | Outcome::Clean)
     }
 }
 
 /// The result of testing one planted bug or harmless change.
 #[derive(Clone, Debug, Serialize)]
-pub struct Report {
+pub(crate) struct Report {
     /// The planted bug or harmless change that was tested.
     #[serde(flatten)]
     pub mutant: Mutant,
@@ -138,7 +139,7 @@ pub struct Report {
 /// checks every entry.
 pub fn settings(store: Store, mutant: &Mutant, run: Duration) -> Settings {
     let hunt = mutant.hunt;
-    let profile = builtin::profile(store.with_settings_for(mutant), hunt.nodes);
+    let profile = system::profile(store.with_settings_for(mutant), hunt.nodes);
     let profile = profile.expect("the catalogue entry has a supported cluster size");
     let is_any_workload = hunt.workload == ANY;
     Settings {
@@ -169,19 +170,11 @@ pub fn settings(store: Store, mutant: &Mutant, run: Duration) -> Settings {
 }
 
 /// Searches the simulator for one planted bug, or checks one harmless change for false positives.
+/// Returns early when `stop` is set. [`Outcome::Escaped`] then does not mean that the bug was missed.
 ///
 /// # Errors
 /// Fails if a seed cannot be simulated or checked.
-pub fn hunt(store: Store, mutant: &Mutant, limits: SearchLimits) -> Result<Report, SeedError> {
-    hunt_until(store, mutant, limits, &AtomicBool::new(false))
-}
-
-/// Like [`hunt`], but returns early when `stop` is set. [`Outcome::Escaped`] then does not mean
-/// that the bug was missed.
-///
-/// # Errors
-/// Fails if a seed cannot be simulated or checked.
-pub fn hunt_until(
+pub(crate) fn hunt_until(
     store: Store,
     mutant: &Mutant,
     limits: SearchLimits,
@@ -268,12 +261,6 @@ fn find_anomaly(settings: &Settings, seed: u64, guarantee: Option<&str>) -> Seed
 fn diagnose_seed(settings: &Settings, seed: u64) -> Result<Option<Cause>, SeedError> {
     let run = run_scenario(&Stores, Scenario::generate(seed, settings), RecordOptions::NOTHING)?;
     Ok(run.judged.results.cause)
-}
-
-/// Returns `true` if the client history of `run` violates `guarantee`, or any claimed guarantee if
-/// `None`.
-pub fn is_visible_to_clients(run: &CheckedRun, guarantee: Option<&str>) -> bool {
-    client_visible_violation(run, guarantee).is_some()
 }
 
 fn client_visible_violation(

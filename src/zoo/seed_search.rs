@@ -4,7 +4,7 @@ use std::ops::ControlFlow::{Break, Continue};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
-use rashomon_simulator::pool;
+use rashomon_harness::internal::search::pool;
 
 /// Limits for one search.
 #[derive(Clone, Copy, Debug)]

@@ -1,8 +1,12 @@
 //! Formats the results of `rashomon zoo` as a table, and the bug catalogue as text or Markdown.
 
-use rashomon_report::document::{Block, Column, Row, Table, Text, to_markdown, to_plain_text};
-use rashomon_simulator::labels;
-use rashomon_stores::catalogue::{BugSymptom, Mutant};
+use rashomon_report::internal::document::markdown::to_markdown;
+use rashomon_report::internal::document::table::{Column, Table};
+use rashomon_report::internal::document::terminal::to_plain_text;
+use rashomon_report::internal::document::text::Text;
+use rashomon_report::internal::document::{Block, Row};
+use rashomon_simulator::internal::output::labels;
+use rashomon_stores::internal::catalogue::{BugSymptom, Mutant};
 
 use super::Report;
 
@@ -13,7 +17,7 @@ const CATALOGUE_LABEL_WIDTH: usize = 10;
 
 /// Formats `reports` as a table with a summary line. Only the wall-clock times, in the last column
 /// and the summary, depend on the machine.
-pub fn render(reports: &[Report], control_seeds: u64) -> String {
+pub(crate) fn render(reports: &[Report], control_seeds: u64) -> String {
     let mut table = Table::new([
         Column::new("bug"),
         Column::numeric("seeds"),
@@ -87,7 +91,7 @@ fn describe_symptom(mutant: &Mutant) -> String {
 }
 
 /// Formats the catalogue for a terminal.
-pub fn catalogue<'a>(entries: impl Iterator<Item = &'a Mutant>) -> String {
+pub(crate) fn catalogue<'a>(entries: impl Iterator<Item = &'a Mutant>) -> String {
     let mut blocks = Vec::new();
     for mutant in entries {
         let kind = if mutant.is_control() { "control" } else { "mutant" };
@@ -104,7 +108,7 @@ pub fn catalogue<'a>(entries: impl Iterator<Item = &'a Mutant>) -> String {
 }
 
 /// Formats the catalogue as the Markdown table in `docs/zoo.md`.
-pub fn markdown<'a>(entries: impl Iterator<Item = &'a Mutant>) -> String {
+pub(crate) fn markdown<'a>(entries: impl Iterator<Item = &'a Mutant>) -> String {
     let headings = ["name", "area", "what it does", "source", "what it shows", "fault"];
     let mut table = Table::new(headings.map(Column::new));
     for mutant in entries {

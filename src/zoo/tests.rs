@@ -7,10 +7,12 @@ use std::path::Path;
 use std::sync::Mutex;
 use std::thread;
 
-use rashomon_harness::cause::suspects;
-use rashomon_harness::guarantees::{first_certain_violation, first_violated};
-use rashomon_harness::judge::{Scope, judge_events};
-use rashomon_simulator::verdict::run_seed;
+use rashomon_checker::internal::verdict::guarantees::{first_certain_violation, first_violated};
+use rashomon_harness::internal::judge::cause::suspects;
+use rashomon_harness::internal::judge::check::{Scope, judge_events};
+use rashomon_simulator::Settings;
+use rashomon_simulator::internal::output::recorded::RecordOptions;
+use rashomon_simulator::internal::verdict::check::run_seed;
 
 use super::*;
 
@@ -108,7 +110,8 @@ fn mutants_are_caught_from_the_client_history() {
     // bugs, but not the mechanism that this one breaks.
     let caught = |(store, mutant): &(Store, &'static Mutant)| {
         let single_thread = SearchLimits { jobs: 1, ..QUICK_LIMITS };
-        let report = hunt(*store, mutant, single_thread).expect("the simulation succeeds");
+        let report = hunt_until(*store, mutant, single_thread, &AtomicBool::new(false))
+            .expect("the simulation succeeds");
         assert_eq!(report.fate, Outcome::Caught, "{report:?}");
         assert!(report.operations.is_some_and(|count| count > 0), "{report:?}");
         assert!(report.replay.is_some_and(|replay| replay.contains(mutant.name)));
@@ -138,8 +141,13 @@ fn every_planted_bug_has_a_mechanism_that_reports_can_name() {
 
 #[test]
 fn bug_invisible_to_clients_is_caught_by_its_invariant() {
-    let report = hunt(Store::default(), planted_bug("commit-goes-back"), QUICK_LIMITS)
-        .expect("the simulation succeeds");
+    let report = hunt_until(
+        Store::default(),
+        planted_bug("commit-goes-back"),
+        QUICK_LIMITS,
+        &AtomicBool::new(false),
+    )
+    .expect("the simulation succeeds");
     assert_eq!((report.fate, report.shown.as_deref()), (Outcome::Caught, Some("commit monotonic")));
 }
 
@@ -151,8 +159,13 @@ fn invariant_violation_is_reported_even_if_the_first_search_times_out() {
         time_limit: Duration::from_secs(2),
         ..QUICK_LIMITS
     };
-    let report = hunt(Store::default(), planted_bug("vote-before-fsync"), brief)
-        .expect("the simulation succeeds");
+    let report = hunt_until(
+        Store::default(),
+        planted_bug("vote-before-fsync"),
+        brief,
+        &AtomicBool::new(false),
+    )
+    .expect("the simulation succeeds");
     assert_eq!(report.invariant, Some((1, "durable promises")), "{report:?}");
 }
 
@@ -160,7 +173,8 @@ fn invariant_violation_is_reported_even_if_the_first_search_times_out() {
 #[ignore = "gate"]
 fn harmless_changes_cause_no_false_positives() {
     for (store, control) in all_planted_bugs().filter(|(_, entry)| entry.is_control()) {
-        let report = hunt(store, control, QUICK_LIMITS).expect("the simulation succeeds");
+        let report = hunt_until(store, control, QUICK_LIMITS, &AtomicBool::new(false))
+            .expect("the simulation succeeds");
         assert_eq!((report.fate, report.seeds), (Outcome::Clean, 2), "{report:?}");
     }
 }

@@ -1,36 +1,38 @@
 //! Catalogue of the built-in stores and their planted bugs, as named on command lines and in
 //! configuration files.
-#![doc(hidden)]
 
 use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{eventual, paxos, raft};
+use crate::paxos::{self, settings};
+use crate::raft::mutants::transactions;
+use crate::raft::settings::Settings;
+use crate::{eventual, raft};
 
 /// A store that a node can run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub enum Store {
     /// Raft: one leader, a replicated log, linearizable reads and writes.
-    Raft(raft::Settings),
+    Raft(Settings),
     /// CASPaxos: a register for every key, any node proposes, linearizable reads and writes.
-    Paxos(paxos::Settings),
+    Paxos(settings::Settings),
     /// One node without replication: the baseline.
     Single,
     /// A leaderless store without a total order of writes: every node accepts every request and
     /// propagates changes to its peers.
-    Eventual(eventual::Settings),
+    Eventual(crate::eventual::settings::Settings),
 }
 
 impl Store {
     /// Every store, with default settings.
     pub const ALL: &[Store] = &[
-        Store::Raft(raft::Settings::DEFAULT),
-        Store::Paxos(paxos::Settings::DEFAULT),
+        Store::Raft(Settings::DEFAULT),
+        Store::Paxos(settings::Settings::DEFAULT),
         Store::Single,
-        Store::Eventual(eventual::Settings::DEFAULT),
+        Store::Eventual(crate::eventual::settings::Settings::DEFAULT),
     ];
 
     /// Returns the name used on command lines and in configuration files, without the settings.
@@ -122,8 +124,8 @@ impl Store {
         match self {
             Store::Raft(settings) => {
                 let reads = mutant.hunt.reads.parse().unwrap_or_default();
-                let isolation = raft::mutants::isolation(mutant.name).or(settings.isolation);
-                Store::Raft(raft::Settings { reads, isolation, ..settings })
+                let isolation = transactions::isolation(mutant.name).or(settings.isolation);
+                Store::Raft(Settings { reads, isolation, ..settings })
             }
             Store::Eventual(_) => Store::Eventual(eventual::mutants::settings_for(mutant.name)),
             other => other,
@@ -213,7 +215,7 @@ impl Store {
 
 impl Default for Store {
     fn default() -> Self {
-        Store::Raft(raft::Settings::DEFAULT)
+        Store::Raft(Settings::DEFAULT)
     }
 }
 
@@ -221,13 +223,15 @@ impl fmt::Display for Store {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.name())?;
         match self {
-            Store::Raft(settings) if *settings != raft::Settings::DEFAULT => {
+            Store::Raft(settings) if *settings != Settings::DEFAULT => {
                 write!(f, ":{settings}")
             }
-            Store::Eventual(settings) if *settings != eventual::Settings::DEFAULT => {
+            Store::Eventual(settings)
+                if *settings != crate::eventual::settings::Settings::DEFAULT =>
+            {
                 write!(f, ":{settings}")
             }
-            Store::Paxos(settings) if *settings != paxos::Settings::DEFAULT => {
+            Store::Paxos(settings) if *settings != settings::Settings::DEFAULT => {
                 write!(f, ":{settings}")
             }
             _ => Ok(()),
@@ -383,7 +387,7 @@ pub struct Hunt {
 
 impl Hunt {
     /// The register workload with all fault kinds, for bugs that need no special configuration.
-    pub const ANYWHERE: Hunt =
+    pub(crate) const ANYWHERE: Hunt =
         Hunt { workload: "register", nemesis: "all", nodes: 5, reads: "read-index" };
 }
 

@@ -15,31 +15,24 @@
 //!
 //! The stores contain no test-specific logic except for *mutants*: planted bugs that are enabled by
 //! name and serve to test Rashomon itself. Each store lists them in its `mutants` module.
-//!
-//! Modules without a link are internal, and hidden from this documentation.
-//!
-//! | module | purpose |
-//! |---|---|
-//! | [`replica`], [`kv`] | the interface of a core, and the state that it replicates |
-//! | `raft`, `paxos`, `eventual`, `single` | the cores |
-//! | `node` | runs a core as a process, with an axum server, peer connections and a disk |
-//! | [`witness`], `invariants` | what the simulator checks inside the nodes |
-//! | `clock`, `observe` | logical clocks, traces and consistent snapshots |
-//! | `catalogue`, `tuning`, `planted` | the stores by name, their random settings, and the marker of planted bugs |
 
 #[macro_use]
 mod planted;
 
-pub mod catalogue;
-pub mod clock;
-pub mod eventual;
-pub mod invariants;
+mod catalogue;
+mod clock;
+mod eventual;
+mod invariants;
 pub mod kv;
 pub mod node;
-pub mod observe;
-pub mod paxos;
-pub mod raft;
+mod observe;
+mod paxos;
+mod raft;
 pub mod replica;
-pub mod single;
-pub mod tuning;
+mod single;
+mod tuning;
 pub mod witness;
+
+#[doc(hidden)]
+#[rustfmt::skip]
+pub mod internal;

@@ -7,14 +7,14 @@
 //! A command is executed before it is durable, so that later commands need not wait for it. A crash
 //! may still undo it, so every response, even to a read, waits until all previously executed
 //! commands are durable.
-#![doc(hidden)]
 
 use serde::{Deserialize, Serialize};
 
-use crate::kv::{Command, Output, Store, Transaction};
+use crate::kv::transaction::Transaction;
+use crate::kv::{Command, Output, Store};
+use crate::replica::effects::Effects;
 use crate::replica::{
-    Admin, Effects, Input, NodeId, RecoverError, Refusal, Replica, Request, Setup, Slot, Status,
-    Time, Write,
+    Admin, Input, NodeId, RecoverError, Refusal, Replica, Request, Setup, Slot, Status, Time, Write,
 };
 
 /// The settings of the node.
@@ -220,7 +220,9 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::kv::{Op, Session, Value};
+    use crate::kv::Op;
+    use crate::kv::session::Session;
+    use crate::kv::value::Value;
     use crate::replica::{Effect, RequestId, Ticket};
 
     fn setup() -> Setup {

@@ -1,6 +1,5 @@
 //! Random node settings for simulated runs, generated from the seed. Varying timeouts and limits
 //! makes code paths that a live node rarely takes frequent in some runs.
-#![doc(hidden)]
 
 use std::time::Duration;
 
@@ -8,16 +7,18 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 use crate::catalogue::{ClusterSizeError, Store, UnknownName};
-use crate::eventual::Eventual;
-use crate::invariants::{EventualInvariants, PaxosInvariants, RaftInvariants};
-use crate::node::Config;
+use crate::eventual::{self, Eventual, settings};
+use crate::invariants::RaftInvariants;
+use crate::invariants::eventual::EventualInvariants;
+use crate::invariants::paxos::PaxosInvariants;
+use crate::node::config::Config;
 use crate::paxos::{self, Paxos};
 use crate::raft::mutants::Bug;
-use crate::raft::{Election, Options, Raft, Settings};
+use crate::raft::settings::{Election, Settings};
+use crate::raft::{Options, Raft};
 use crate::replica::Replica;
-use crate::single::Single;
+use crate::single::{self, Single};
 use crate::witness::{InvariantChecker, NoInvariants};
-use crate::{eventual, single};
 
 /// The properties of a simulated run that constrain its node settings.
 #[derive(Clone, Copy, Debug)]
@@ -241,7 +242,7 @@ fn random_paxos_options(
 /// Generates settings for the eventual store, given the client `timeout`. A short tombstone grace
 /// period and slow anti-entropy expose behaviour that a live store shows only after hours.
 fn random_eventual_options(
-    settings: eventual::Settings,
+    settings: settings::Settings,
     bug: Option<eventual::mutants::Bug>,
     timeout: Duration,
     rng: &mut ChaCha8Rng,

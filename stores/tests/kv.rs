@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::*;
-use rashomon_stores::kv::{
-    APPENDED_MAX, Command, Key, Op, Output, Rejection, STEPS_MAX, Session, Step, Store,
-    Transaction, Value,
-};
+use rashomon_stores::internal::kv::session::Session;
+use rashomon_stores::internal::kv::transaction::{STEPS_MAX, Step, Transaction};
+use rashomon_stores::internal::kv::value::APPENDED_MAX;
+use rashomon_stores::kv::{Command, Key, Op, Output, Rejection, Store, Value};
 
 fn key() -> impl Strategy<Value = Key> {
     prop_oneof![Just(Key::from("a")), Just(Key::from("b"))]

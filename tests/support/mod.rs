@@ -17,8 +17,8 @@ use std::sync::{Mutex, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use rashomon_harness::internal::run_files::transcript::Server;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_harness::system::transcript::Server;
 
 pub(crate) use rashomon_prerequisite::Need;
 

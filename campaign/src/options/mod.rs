@@ -9,11 +9,10 @@ use std::time::Duration;
 
 use clap::{Arg, ArgAction, Args};
 use rashomon_checker::consistency::Clocks;
-use rashomon_harness::guarantees::Guarantees;
-use rashomon_nemesis::parse_duration;
+use rashomon_checker::verdict::Guarantees;
+use rashomon_nemesis::internal::language::duration::parse_duration;
 
-pub use schedule::ScheduleArgument;
-use schedule::parse_schedule;
+use schedule::{ScheduleArgument, parse_schedule};
 
 /// Maximum number of nodes for any store.
 const MAX_NODES: u16 = 100;
@@ -84,10 +83,12 @@ pub struct PlanOptions {
     /// the time that it may take while no fault is active; default: 60s
     #[arg(long, value_name = "TIME", value_parser = parse_duration, help_heading = "Limits")]
     pub operation_timeout: Option<Duration>,
+    /// The option `--recovery-timeout`.
     #[command(flatten)]
     pub recovery: RecoveryTimeout,
 }
 
+/// The option `--recovery-timeout`, which commands without the other options also take.
 #[derive(Clone, Copy, Debug, Args)]
 pub struct RecoveryTimeout {
     /// Time allowed for the store to recover after all faults are healed, such as 10s. Default:
@@ -107,6 +108,7 @@ fn parse_recovery_timeout(text: &str) -> Result<Duration, String> {
 pub struct Expectation {
     /// The name of the store, unless this applies to all.
     pub store: Option<String>,
+    /// The guarantees to check.
     pub guarantees: Guarantees,
 }
 
@@ -139,6 +141,7 @@ pub fn parse_seeds(text: &str) -> Result<RangeInclusive<u64>, String> {
     if from > to || to > u64::MAX / 2 { Err(SYNTAX_HINT.into()) } else { Ok(from..=to) }
 }
 
+/// Parses the value of `--rate`.
 pub fn parse_rate(text: &str) -> Result<f64, String> {
     match text.parse() {
         Ok(rate) if (0.01..=100_000.0).contains(&rate) => Ok(rate),
@@ -146,6 +149,7 @@ pub fn parse_rate(text: &str) -> Result<f64, String> {
     }
 }
 
+/// Parses the value of `--seed`.
 pub fn parse_seed(text: &str) -> Result<u64, String> {
     text.parse().map_err(|_| format!("expected a whole number from 0 to {}", u64::MAX))
 }

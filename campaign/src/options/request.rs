@@ -3,11 +3,12 @@
 use std::ops::RangeInclusive;
 
 use rashomon_checker::consistency::Clocks;
-use rashomon_harness::campaign::Cell;
-use rashomon_harness::guarantees::Guarantees;
-use rashomon_harness::plan::{self, Nemesis, Request};
+use rashomon_checker::verdict::Guarantees;
+use rashomon_harness::internal::plan::request::{self, Nemesis, Request};
+use rashomon_harness::internal::search::triage::record::Cell;
+use rashomon_harness::internal::workload;
+use rashomon_harness::plan::WorkloadName;
 use rashomon_harness::system::System;
-use rashomon_harness::workload::{self, WorkloadName};
 
 use super::PlanOptions;
 use crate::runner::Failure;
@@ -35,6 +36,7 @@ impl PlanOptions {
         rejoin_workload_options(&self.workload)
     }
 
+    /// Returns whether the options include `--workload all`.
     pub fn has_all_workloads(&self) -> bool {
         self.named_workloads().iter().any(|name| name == "all")
     }
@@ -48,7 +50,7 @@ impl PlanOptions {
                 built_in.filter(|name| own.iter().all(|workload| workload.name != *name));
             own.iter().map(|workload| workload.name).chain(built_in).map(str::to_owned).collect()
         } else if self.workload.is_empty() {
-            let supported = || plan::profile(store, self.nodes).ok()?.1.workload(None).ok();
+            let supported = || request::profile(store, self.nodes).ok()?.1.workload(None).ok();
             vec![own.first().copied().or_else(supported).unwrap_or_default().name.to_owned()]
         } else {
             self.named_workloads()
@@ -121,7 +123,7 @@ impl PlanOptions {
     /// Returns the guarantees that `store` claims.
     pub fn claims(&self, store: &dyn System) -> Result<Guarantees, Failure> {
         let nodes = self.nodes.filter(|nodes| store.nodes().0.contains(nodes));
-        Ok(plan::profile(store, nodes)?.1.guarantees)
+        Ok(request::profile(store, nodes)?.1.guarantees)
     }
 }
 

@@ -1,8 +1,10 @@
 //! The option `--schedule`.
 
-use rashomon_harness::plan;
+use rashomon_harness::internal::plan::roles::{expand_roles, names_roles};
+use rashomon_harness::internal::text::text_file;
 use rashomon_harness::system::{System, Unsuitable};
-use rashomon_nemesis::{ParseError, Schedule};
+use rashomon_nemesis::Schedule;
+use rashomon_nemesis::internal::language::syntax::ParseError;
 
 /// The value of `--schedule`. Its roles and node names have a meaning only once the store is known.
 #[derive(Clone, Debug)]
@@ -14,8 +16,8 @@ pub struct ScheduleArgument {
 
 impl ScheduleArgument {
     /// Returns the schedule for `store`.
-    pub fn for_store(&self, store: &dyn System) -> Result<Schedule, Unsuitable> {
-        let steps = plan::expand_roles(&self.steps, store)?;
+    pub(crate) fn for_store(&self, store: &dyn System) -> Result<Schedule, Unsuitable> {
+        let steps = expand_roles(&self.steps, store)?;
         self.check(Schedule::parse_with_names(&steps, &store.node_names()))
             .map_err(|error| Unsuitable(format!("--schedule: {error}")))
     }
@@ -41,7 +43,7 @@ impl ScheduleArgument {
 pub(super) fn parse_schedule(text: &str) -> Result<ScheduleArgument, String> {
     let argument = ScheduleArgument { steps: read_schedule_text(text)?, argument: text.to_owned() };
     match argument.steps.parse::<Schedule>() {
-        Err(error) if error.expects_nodes() || plan::names_roles(&argument.steps) => Ok(argument),
+        Err(error) if error.expects_nodes() || names_roles(&argument.steps) => Ok(argument),
         parsed => argument.check(parsed).map(|_| argument),
     }
 }
@@ -52,7 +54,7 @@ fn read_schedule_text(text: &str) -> Result<String, String> {
     if words.iter().any(|word| text.trim_start().starts_with(word)) {
         return Ok(text.to_owned());
     }
-    rashomon_harness::text_file::read(text.as_ref()).map_err(|error| {
+    text_file::read(text.as_ref()).map_err(|error| {
         format!("cannot read the file {text}: {error}; an inline schedule begins with `at` or `then`, as in `at 2s heal`")
     })
 }

@@ -8,30 +8,42 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use rashomon_harness::campaign::{EarlierRuns, Ending, Loaded, Log, Plan, Shard, Summary, Triaged};
-use rashomon_harness::comparison::plan::Mode;
-use rashomon_harness::hunt::Reproduction;
-use rashomon_harness::triage::KnownIssues;
-use rashomon_report::campaign as report;
-use rashomon_report::summary::Stage;
+use rashomon_harness::internal::search::campaign::earlier_runs::EarlierRuns;
+use rashomon_harness::internal::search::campaign::log::{Loaded, Log};
+use rashomon_harness::internal::search::campaign::plan::{Plan, Shard};
+use rashomon_harness::internal::search::campaign::summary::Summary;
+use rashomon_harness::internal::search::campaign::triaged::Triaged;
+use rashomon_harness::internal::search::comparison::plan::Mode;
+use rashomon_harness::internal::search::hunt::state::Reproduction;
+use rashomon_harness::internal::search::triage::known::KnownIssues;
+use rashomon_harness::internal::search::triage::record::Ending;
+use rashomon_report::internal::campaign as report;
+use rashomon_report::internal::summary::page::Stage;
 
+use super::directory::open_log;
+use super::executor::{CampaignExecutor, ShardRuns};
 use super::jobs::{Job, JobKind, fit_to_stores};
+use super::limits::CampaignLimits;
 use super::minimised_schedule::ShortCommand;
+use super::page::RunningPage;
 use super::simulated::write_violation_reports;
-use super::{
-    CampaignExecutor, CampaignLimits, Environment, Failure, Repeated, RunningPage, ShardRuns,
-    Stored, open_log,
-};
+use super::stored::Stored;
+use super::virtual_time::Repeated;
+use super::{Environment, Failure};
 
 /// What a campaign runs, and within which limits.
 pub struct CampaignSettings {
     /// One job for each part of `plan`.
     pub jobs: Vec<Job>,
+    /// The cells and seeds of the whole campaign.
     pub plan: Plan,
+    /// The part of `plan` to run.
     pub shard: Shard,
+    /// The concurrency and the stop conditions.
     pub limits: CampaignLimits,
     /// Sets the deadline of `limits`, once the campaign runs.
     pub time_budget: Option<Duration>,
+    /// The issues that do not fail the campaign.
     pub known: KnownIssues,
     /// The commands of minimised schedules, if the store has virtual time.
     pub short_command: Option<Box<ShortCommand>>,
@@ -86,12 +98,15 @@ pub struct Campaign<'a> {
 
 /// What a campaign found.
 pub struct CampaignResult {
+    /// The campaign's log.
     pub stored: Stored,
+    /// Its summary, with the violations grouped into kinds.
     pub triaged: Triaged,
     /// What the repetitions of each violation in virtual time showed, by the name of its run.
     pub repeated: BTreeMap<String, Repeated>,
     /// The result of minimising the first violation in virtual time.
     pub reproduction: Option<Reproduction>,
+    /// How far the campaign got.
     pub stage: Stage,
     /// The result of saving. The other fields are complete even after an error.
     pub saved: Result<(), Failure>,

@@ -5,11 +5,14 @@ use std::fs;
 use std::path::Path;
 use std::time::SystemTime;
 
-use rashomon_harness::campaign::{
-    Basis, EarlierRuns, Ending, Log, MinimisedRun, Plan, Record, Shard,
-};
-use rashomon_harness::run::run_dir::utc;
-use rashomon_report::campaign::report_directory;
+use rashomon_harness::internal::run_files::run_dir::utc;
+use rashomon_harness::internal::search::campaign::basis::Basis;
+use rashomon_harness::internal::search::campaign::earlier_runs::EarlierRuns;
+use rashomon_harness::internal::search::campaign::log::Log;
+use rashomon_harness::internal::search::campaign::minimised::MinimisedRun;
+use rashomon_harness::internal::search::campaign::plan::{Plan, Shard};
+use rashomon_harness::internal::search::triage::record::{Ending, Record};
+use rashomon_report::internal::campaign::report_directory;
 
 use super::{Failure, minimised};
 use crate::output::create_directory_inside;

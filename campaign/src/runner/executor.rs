@@ -8,17 +8,23 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use rashomon_harness::campaign::{
-    Cell, Ending, Log, LogError, Plan, Record, Shard, Slot, lines_of_shard,
-};
-use rashomon_harness::hunt::{Entry, is_hunt};
-use rashomon_harness::pool;
-use rashomon_harness::run::ObservedDelays;
-use rashomon_harness::triage::{KnownIssues, Line, Ordinary};
+use rashomon_harness::internal::live_run::late_writes::ObservedDelays;
+use rashomon_harness::internal::search::campaign::log::{Log, LogError};
+use rashomon_harness::internal::search::campaign::plan::{Plan, Shard, Slot};
+use rashomon_harness::internal::search::campaign::triaged::lines_of_shard;
+use rashomon_harness::internal::search::hunt::is_hunt;
+use rashomon_harness::internal::search::hunt::state::Entry;
+use rashomon_harness::internal::search::pool;
+use rashomon_harness::internal::search::triage::evidence::Line;
+use rashomon_harness::internal::search::triage::known::KnownIssues;
+use rashomon_harness::internal::search::triage::node_logs::Ordinary;
+use rashomon_harness::internal::search::triage::record::{Cell, Ending, Record};
 
+use super::Environment;
 use super::jobs::{Job, JobKind, build_live_run_plan};
+use super::limits::CampaignLimits;
 use super::records::record_with_error;
-use super::{CampaignLimits, Environment, Repeated};
+use super::virtual_time::Repeated;
 
 /// Worker pool that executes the runs of a campaign.
 pub struct CampaignExecutor<'a> {
@@ -58,6 +64,7 @@ struct Output {
 }
 
 impl<'a> CampaignExecutor<'a> {
+    /// Creates an executor that runs `jobs`, and stores their runs in `directory`.
     pub fn new(
         directory: &'a Path,
         jobs: &'a [Job],
@@ -205,14 +212,20 @@ fn seconds(time: Duration) -> f64 {
 
 #[cfg(test)]
 mod tests {
-    use rashomon_harness::campaign::{Loaded, Part};
-    use rashomon_harness::comparison::plan::Mode;
-    use rashomon_harness::plan::Request;
+    use rashomon_harness::internal::plan::request::Request;
+    use rashomon_harness::internal::search::campaign::log::{Loaded, Log};
+    use rashomon_harness::internal::search::campaign::plan::{Part, Plan, Shard};
+    use rashomon_harness::internal::search::comparison::plan::Mode;
+    use rashomon_harness::internal::search::triage::evidence::Line;
+    use rashomon_harness::internal::search::triage::known::KnownIssues;
+    use rashomon_harness::internal::search::triage::record::{Cell, Ending, Record};
     use rashomon_harness::results::Results;
+    use rashomon_systems::internal::registry;
     use tokio::sync::watch;
 
     use super::*;
     use crate::runner::Observer;
+    use crate::runner::limits::CampaignLimits;
 
     /// The seeds of the runs that the executor reported.
     #[derive(Default)]
@@ -258,7 +271,7 @@ mod tests {
         };
         let mut request = Request::default();
         request.bug = Some("no-such-bug".into());
-        let store = rashomon_systems::find("raft").unwrap();
+        let store = registry::find("raft").unwrap();
         let jobs = [Job { part, work: JobKind::Live(store, Box::new(request)) }];
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         let (_sender, stop) = watch::channel(is_stopped);

@@ -7,17 +7,26 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rashomon_harness::campaign::{Basis, Cell, Loaded, Part, Plan as Campaign};
-use rashomon_harness::comparison::plan::Mode;
-use rashomon_harness::hunt::SimulatedRun;
-use rashomon_harness::hunt::scheduler::Hunter;
-use rashomon_harness::plan::{Capabilities, Nemesis, Plan, Request};
-use rashomon_harness::streams::{Stream, stream};
+use rashomon_harness::internal::plan::capabilities::Capabilities;
+use rashomon_harness::internal::plan::request::{Nemesis, Request};
+use rashomon_harness::internal::plan::store_name::as_given;
+use rashomon_harness::internal::plan::streams::{Stream, stream};
+use rashomon_harness::internal::search::campaign::basis::Basis;
+use rashomon_harness::internal::search::campaign::log::Loaded;
+use rashomon_harness::internal::search::campaign::plan::{Part, Plan as Campaign};
+use rashomon_harness::internal::search::comparison::plan::Mode;
+use rashomon_harness::internal::search::hunt::scheduler::Hunter;
+use rashomon_harness::internal::search::hunt::walk::simulated::SimulatedRun;
+use rashomon_harness::internal::search::triage::record::Cell;
+use rashomon_harness::plan::Plan;
 use rashomon_harness::system::System;
-use rashomon_nemesis::{Fault, FaultKind, FaultPlan, NodeFault, Schedule, Step};
+use rashomon_nemesis::internal::language::fault::Fault;
+use rashomon_nemesis::internal::language::schedule::Step;
+use rashomon_nemesis::{FaultKind, FaultPlan, NodeFault, Schedule};
 
+use super::Failure;
 use super::limits::{CampaignLimits, jobs_within_file_limit};
-use super::{Failure, SimulatedJob};
+use super::simulated::SimulatedJob;
 
 /// One combination of store, workload and faults, which is run once per seed.
 pub struct Job {
@@ -30,7 +39,7 @@ pub struct Job {
 
 impl Job {
     /// Returns what the runs of a campaign's job depend on.
-    pub fn basis(&self, recovery_timeout: Option<Duration>) -> Basis {
+    pub(crate) fn basis(&self, recovery_timeout: Option<Duration>) -> Basis {
         let store = match &self.work {
             JobKind::Live(store, request) => Some((&**store, request.workload.as_slice())),
             _ => None,
@@ -39,7 +48,7 @@ impl Job {
     }
 
     /// Returns whether the job's store is a Rust library in virtual time.
-    pub fn has_virtual_time(&self) -> bool {
+    pub(crate) fn has_virtual_time(&self) -> bool {
         matches!(&self.work, JobKind::Live(store, _) if store.has_virtual_time())
     }
 }
@@ -57,8 +66,11 @@ pub enum JobKind {
 
 /// A combination that cannot be run.
 pub struct Rejected {
+    /// The store, as the user named it.
     pub store: String,
+    /// The workload's name.
     pub workload: String,
+    /// Why the store cannot run it.
     pub error: Failure,
 }
 
@@ -89,6 +101,7 @@ pub fn skip_rejected(
 
 /// The value of `--nemesis` for every kind of fault.
 pub const ALL_FAULTS: &str = "all";
+/// The value of `--nemesis` for no faults.
 pub const NO_FAULTS: &str = "none";
 /// The name of a job's faults if it has a schedule.
 pub const SCHEDULE: &str = "schedule";
@@ -123,7 +136,7 @@ pub fn needs_disks(request: &Request) -> bool {
 
 /// Lowers `concurrent`, the number of concurrent runs, to what the stores of `jobs` and the limit of
 /// open files allow. Returns a note for each default that a store cannot meet.
-pub fn fit_to_stores(
+pub(crate) fn fit_to_stores(
     jobs: &[Job],
     concurrent: &mut Option<NonZeroU16>,
 ) -> Result<Vec<String>, Failure> {
@@ -144,8 +157,8 @@ pub fn fit_to_stores(
                 "fewer runs at once, to stay within the limit of open files (`ulimit -n`)".into(),
             );
         }
-        notes.extend(request.notes_for(&**store, &plan));
-        let name = rashomon_harness::plan::as_given(&plan.store);
+        notes.extend(request.notes(&**store, &plan));
+        let name = as_given(&plan.store);
         notes.extend(store.setup_notes().iter().map(|note| format!("{name}: {note}")));
         stores.push(capabilities);
     }

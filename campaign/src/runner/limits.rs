@@ -3,8 +3,8 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use rashomon_harness::comparison::plan::Mode;
-use rashomon_nemesis::shortage::{WANTED_OPEN_FILES, raise_open_file_limit};
+use rashomon_harness::internal::search::comparison::plan::Mode;
+use rashomon_nemesis::internal::os::shortage::{WANTED_OPEN_FILES, raise_open_file_limit};
 
 /// The default time for minimising a violation in virtual time.
 const MINIMISING_TIME: Duration = Duration::from_secs(120);
@@ -44,12 +44,13 @@ pub struct CampaignLimits {
     pub tries: u32,
     /// Whether to keep the directories of valid runs.
     pub keep_valid: bool,
+    /// The value of `--recovery-timeout`.
     pub recovery_timeout: Option<Duration>,
 }
 
 impl CampaignLimits {
     /// Returns the limits of a campaign in `mode` for which the user has set none.
-    pub fn for_campaign(mode: Mode) -> Self {
+    pub(crate) fn for_campaign(mode: Mode) -> Self {
         let cpus = thread::available_parallelism().map_or(1, usize::from);
         // The nodes and clients of a live run use more than one CPU.
         let jobs = match mode {
@@ -71,7 +72,7 @@ impl CampaignLimits {
 
     /// Returns the limits of a campaign in virtual time. Each run has one thread, and another attempt
     /// would fail alike.
-    pub fn for_virtual_time() -> Self {
+    pub(crate) fn for_virtual_time() -> Self {
         CampaignLimits { tries: 1, ..CampaignLimits::for_campaign(Mode::Sim) }
     }
 

@@ -2,21 +2,23 @@
 
 use std::time::Duration;
 
-use rashomon_harness::campaign::{Cell, Ending, Record};
-use rashomon_harness::hunt::scheduler::EarlyEnd;
+use rashomon_checker::VerdictKind;
+use rashomon_harness::internal::live_run::live::with_causes;
+use rashomon_harness::internal::search::hunt::scheduler::executor::EarlyEnd;
+use rashomon_harness::internal::search::triage::evidence::{Evidence, Line};
+use rashomon_harness::internal::search::triage::record::{Cell, Ending, Record};
 use rashomon_harness::judge::Judged;
 use rashomon_harness::plan::Plan;
-use rashomon_harness::results::{Results, VerdictKind};
-use rashomon_harness::run::live::with_causes;
+use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::run::{Finished, Runner, RunnerError};
 use rashomon_harness::system::System;
-use rashomon_harness::triage::{Evidence, Line};
 use rashomon_report::save;
 use tokio::sync::watch;
 
+use super::Failure;
+use super::executor::CampaignExecutor;
 use super::records::{record_with_error, record_with_verdict};
-use super::{CampaignExecutor, Failure};
 
 /// Interval at which a run is checked for a reason to stop it.
 const STOP_POLL_INTERVAL: Duration = Duration::from_millis(200);

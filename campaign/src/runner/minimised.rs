@@ -12,18 +12,25 @@ use std::ops::ControlFlow;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 
-use rashomon_harness::campaign::{
-    Cell, Identified, MinimisedRun, Record, Shard, Signature, Summary,
-};
-use rashomon_harness::comparison::plan::Mode;
-use rashomon_harness::pool;
+use rashomon_checker::internal::common::text::quote;
+use rashomon_harness::internal::judge::signature::Signature;
+use rashomon_harness::internal::search::campaign::minimised::MinimisedRun;
+use rashomon_harness::internal::search::campaign::plan::Shard;
+use rashomon_harness::internal::search::campaign::summary::Summary;
+use rashomon_harness::internal::search::campaign::triaged::Identified;
+use rashomon_harness::internal::search::comparison::plan::Mode;
+use rashomon_harness::internal::search::pool;
+use rashomon_harness::internal::search::triage::evidence::{Evidence, Line};
+use rashomon_harness::internal::search::triage::record::{Cell, Record};
 use rashomon_harness::results::Results;
-use rashomon_harness::shell::quote;
-use rashomon_harness::triage::{Evidence, Line};
-use rashomon_report::campaign::report_directory;
+use rashomon_report::internal::campaign::report_directory;
 
+use super::Failure;
+use super::executor::CampaignExecutor;
 use super::jobs::JobKind;
-use super::{CampaignExecutor, Failure, MinimisingTask, SimulatedJob, Stored, record_with_verdict};
+use super::records::record_with_verdict;
+use super::simulated::{MinimisingTask, SimulatedJob};
+use super::stored::Stored;
 
 /// The subdirectory of a campaign that holds the results.
 pub const DIRECTORY: &str = "minimised";
@@ -91,7 +98,7 @@ struct Task<'a> {
 impl CampaignExecutor<'_> {
     /// Adds the results of minimising to `stored`, the runs of `shard`. Minimises the best run of
     /// each kind if it has no result yet, unless the caller has requested a stop.
-    pub fn minimise(&self, stored: &mut Stored, shard: Shard) {
+    pub(crate) fn minimise(&self, stored: &mut Stored, shard: Shard) {
         if stored.plan.manner != Mode::Sim {
             return;
         }

@@ -1,25 +1,30 @@
 //! Minimises the schedule of a violation in virtual time, and runs the result with full logs.
 
-use rashomon_harness::campaign::{Minimised, MinimisedRun, Shard, Signature, Summary};
-use rashomon_harness::hunt::{Reproduction, scheduler};
+use rashomon_harness::internal::judge::signature::Signature;
+use rashomon_harness::internal::live_run::live::with_causes;
+use rashomon_harness::internal::search::campaign::minimised::{Minimised, MinimisedRun};
+use rashomon_harness::internal::search::campaign::plan::Shard;
+use rashomon_harness::internal::search::campaign::summary::Summary;
+use rashomon_harness::internal::search::hunt::scheduler::minimiser;
+use rashomon_harness::internal::search::hunt::state::Reproduction;
+use rashomon_harness::internal::search::triage::evidence::Evidence;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::results::Results;
 use rashomon_harness::run::Finished;
-use rashomon_harness::run::live::with_causes;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::System;
-use rashomon_harness::triage::Evidence;
 use rashomon_report::save;
 
+use super::executor::CampaignExecutor;
 use super::jobs::JobKind;
 use super::minimised::describe;
-use super::{CampaignExecutor, Stored};
+use super::stored::Stored;
 
 /// The number of runs with full logs in which a short schedule may show its violation.
 const LOGGED_RUNS_MAX: usize = 8;
 
 /// Returns the command that runs a minimised plan.
-pub type ShortCommand = dyn Fn(&Plan) -> String;
+pub(crate) type ShortCommand = dyn Fn(&Plan) -> String;
 
 impl CampaignExecutor<'_> {
     /// Minimises the first kind of violation in `stored`, the runs of `shard`, if its store has virtual
@@ -49,7 +54,7 @@ impl CampaignExecutor<'_> {
         let whole = RunDir::open(self.directory.join(name));
         let results = Results::read(&whole).ok()??;
         let budget = self.limits.minimising_time;
-        let mut found = scheduler::shrink(self, (store, &results.plan), (&whole, &results), budget);
+        let mut found = minimiser::shrink(self, (store, &results.plan), (&whole, &results), budget);
 
         let mut plan = found.minimised.timeline.apply_with_seed(&results.plan).ok()?;
         if let Some(setup) = &found.setup {

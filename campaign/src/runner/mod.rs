@@ -21,42 +21,31 @@
 //! | `reported` | the summary of a directory, which every command shows |
 //! | `stored` | the runs in a log, with their known issues waived |
 
-mod campaign;
-mod directory;
-mod executor;
+pub mod campaign;
+pub mod directory;
+pub mod executor;
 mod hunt;
 pub mod jobs;
 pub mod limits;
 mod live;
 pub mod minimised;
 mod minimised_schedule;
-mod page;
-mod records;
-mod reported;
-mod simulated;
-mod stored;
+pub mod page;
+pub mod records;
+pub mod reported;
+pub mod simulated;
+pub mod stored;
 mod virtual_time;
 
-use rashomon_harness::campaign::{Cell, Record};
-use rashomon_harness::hunt::scheduler::Progress;
+use rashomon_harness::internal::search::hunt::scheduler::executor::Progress;
+use rashomon_harness::internal::search::triage::record::{Cell, Record};
 use rashomon_harness::results::Results;
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
 
-pub use campaign::{Campaign, CampaignResult, CampaignSettings};
-pub use directory::{SUPERSEDED, open_log};
-pub use executor::{CampaignExecutor, ShardRuns};
-pub use limits::CampaignLimits;
-pub use minimised_schedule::ShortCommand;
-pub use page::{
-    APPLIED_ISSUES_FILE, PAGE_FILE, RunningPage, render_page, save_entries, write_page,
-};
-pub use records::{record_with_error, record_with_verdict};
-pub use reported::{applied_issues, common_directory, find_run};
-pub use simulated::{MinimisingTask, SimulatePlan, SimulatedJob};
-pub use stored::{Stored, load_hunt};
-pub use virtual_time::Repeated;
+use simulated::SimulatePlan;
 
+/// An error that is only printed.
 pub type Failure = Box<dyn std::error::Error>;
 
 /// What the executor needs from the program that runs it.
@@ -65,6 +54,7 @@ pub struct Environment<'a> {
     pub runtime: &'a Runtime,
     /// Becomes `true` to interrupt the runs in progress, and to start no more.
     pub stop: watch::Receiver<bool>,
+    /// Receives the progress of the runs.
     pub observer: &'a dyn Observer,
     /// The simulator, for a simulated hunt.
     pub simulate_plan: Option<SimulatePlan>,

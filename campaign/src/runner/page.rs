@@ -8,12 +8,19 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use rashomon_harness::campaign::{ENTRIES_FILE, Loaded, Plan, Shard, update_entries_file};
-use rashomon_harness::text_file;
-use rashomon_harness::triage::KnownIssues;
-use rashomon_report::summary::{Runs, Stage, SummaryView};
+use rashomon_harness::internal::search::campaign::entries_file::{
+    ENTRIES_FILE, update_entries_file,
+};
+use rashomon_harness::internal::search::campaign::log::Loaded;
+use rashomon_harness::internal::search::campaign::plan::{Plan, Shard};
+use rashomon_harness::internal::search::triage::known::KnownIssues;
+use rashomon_harness::internal::text::text_file;
+use rashomon_report::internal::summary::SummaryView;
+use rashomon_report::internal::summary::figures::Runs;
+use rashomon_report::internal::summary::page::Stage;
 
-use super::{Failure, Stored};
+use super::Failure;
+use super::stored::Stored;
 use crate::output::OutputKind;
 
 /// Name of the page in the directory of a campaign or hunt.
@@ -64,9 +71,13 @@ pub fn render_page(directory: &Path, view: &SummaryView, stored: &Stored, stage:
 
 /// The page of a campaign or hunt that is running.
 pub struct RunningPage<'a> {
+    /// The campaign's directory.
     pub directory: &'a Path,
+    /// The plan of the whole campaign.
     pub plan: &'a Plan,
+    /// The part of `plan` that is running.
     pub shard: Shard,
+    /// The issues that do not fail the campaign.
     pub known: &'a KnownIssues,
 }
 

@@ -2,18 +2,17 @@
 
 use std::error::Error;
 
-use rashomon_harness::campaign::{Cell, Ending, Record};
+use rashomon_harness::internal::live_run::live::with_causes;
+use rashomon_harness::internal::search::triage::record::{Cell, Ending, Record};
 use rashomon_harness::results::Results;
-use rashomon_harness::run::live::with_causes;
-use rashomon_report::terminal;
+use rashomon_report::internal::terminal::proof::counterexample_for_summary;
 
 /// Builds the record of a run that has a verdict.
 pub fn record_with_verdict(cell: &Cell, results: &Results) -> Record {
     let record = Record::of(cell, results);
     // A run that crashed may also have an anomaly that the store allows, which proves nothing.
     let has_proof = record.ending == Ending::Violation && results.first_violated().is_some();
-    let proof =
-        if has_proof { terminal::counterexample_for_summary(results) } else { String::new() };
+    let proof = if has_proof { counterexample_for_summary(results) } else { String::new() };
     Record { proof, ..record }
 }
 

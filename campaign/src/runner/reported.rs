@@ -2,15 +2,23 @@
 
 use std::path::{Path, PathBuf};
 
-use rashomon_harness::campaign::{EarlierRuns, Ending, Loaded, Shard, Summary, Triaged};
-use rashomon_harness::hunt::{self, SuspectedBug};
+use rashomon_harness::internal::search::campaign::earlier_runs::EarlierRuns;
+use rashomon_harness::internal::search::campaign::log::Loaded;
+use rashomon_harness::internal::search::campaign::plan::Shard;
+use rashomon_harness::internal::search::campaign::summary::Summary;
+use rashomon_harness::internal::search::campaign::triaged::Triaged;
+use rashomon_harness::internal::search::hunt::summary::{self, SuspectedBug};
+use rashomon_harness::internal::search::triage::known::KnownIssues;
+use rashomon_harness::internal::search::triage::record::Ending;
 use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_harness::triage::KnownIssues;
-use rashomon_report::summary::SummaryView;
-use rashomon_report::{campaign, terminal};
+use rashomon_report::internal::campaign;
+use rashomon_report::internal::summary::SummaryView;
+use rashomon_report::internal::terminal::proof::counterexample_for_summary;
 
-use super::{APPLIED_ISSUES_FILE, Failure, Stored};
+use super::Failure;
+use super::page::APPLIED_ISSUES_FILE;
+use super::stored::Stored;
 use crate::output::path_stays_inside_root;
 
 impl Stored {
@@ -48,7 +56,10 @@ impl Stored {
         let of_hunt = self.hunt_summary(summary, directories);
         let triaged = self.linked_summary(summary.clone(), directories);
         let of_campaign = || {
-            let mut view = campaign::view(&triaged, Some(&place.display().to_string()));
+            let mut view = rashomon_report::internal::campaign::view::view(
+                &triaged,
+                Some(&place.display().to_string()),
+            );
             view.remove_dead_links(place);
             view
         };
@@ -81,7 +92,7 @@ impl Stored {
         &self,
         campaign: &Summary,
         directories: &[PathBuf],
-    ) -> Option<hunt::Summary> {
+    ) -> Option<summary::Summary> {
         let mut summary = self.hunt.as_ref()?.summary(campaign);
         summary.tally.add_uncounted(&self.uncounted);
         summary
@@ -92,10 +103,11 @@ impl Stored {
     }
 
     /// Returns the view of the hunt's `summary`, which links to the files that exist now.
-    pub fn hunt_view(&self, summary: &hunt::Summary, directories: &[PathBuf]) -> SummaryView {
+    pub fn hunt_view(&self, summary: &summary::Summary, directories: &[PathBuf]) -> SummaryView {
         let store = self.plan.parts.first().map_or(String::new(), |part| part.cell.system());
-        let mut view =
-            rashomon_report::hunt::view(summary, &store, &|run| find_run(run, directories));
+        let mut view = rashomon_report::internal::hunt::view::view(summary, &store, &|run| {
+            find_run(run, directories)
+        });
         // A hunt's log names each run within its own shard.
         if directories.len() > 1 {
             view.move_links(|file| {
@@ -141,7 +153,7 @@ fn prove_worst_symptom(finding: &mut SuspectedBug, directories: &[PathBuf]) -> O
     if results.first_violated()?.guarantee != finding.signature.guarantee {
         results.focus_on(&finding.signature.guarantee);
         if results.first_violated()?.guarantee == finding.signature.guarantee {
-            finding.proof = terminal::counterexample_for_summary(&results);
+            finding.proof = counterexample_for_summary(&results);
         }
     }
     Some(())

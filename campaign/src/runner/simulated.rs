@@ -5,12 +5,14 @@
 
 use std::path::Path;
 
-use rashomon_harness::campaign::{Cell, MinimisedRun, Record, Summary};
+use rashomon_harness::internal::search::campaign::minimised::MinimisedRun;
+use rashomon_harness::internal::search::campaign::summary::Summary;
+use rashomon_harness::internal::search::triage::evidence::Line;
+use rashomon_harness::internal::search::triage::record::{Cell, Record};
 use rashomon_harness::judge::Judged;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_harness::triage::Line;
-use rashomon_report::campaign::page_of;
+use rashomon_report::internal::campaign::page_of;
 
 use super::jobs::{Job, JobKind};
 use super::{Failure, Observer};
@@ -29,6 +31,7 @@ pub trait SimulatedJob: Send + Sync {
 
 /// A simulated run to be minimised.
 pub struct MinimisingTask<'a> {
+    /// The run's line in the campaign's log.
     pub line: &'a Line,
     /// The simulated work that may be spent.
     pub budget: u64,
@@ -36,6 +39,7 @@ pub struct MinimisingTask<'a> {
     pub directory: &'a Path,
     /// The name of the result's files.
     pub name: &'a str,
+    /// Returns whether the search must end early.
     pub is_stopped: &'a dyn Fn() -> bool,
 }
 

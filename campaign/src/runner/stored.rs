@@ -3,23 +3,32 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use rashomon_harness::campaign::{
-    EarlierRuns, Loaded, LogError, Plan, Record, Shard, Summary, Triaged, Warning, lines_of_shard,
-};
-use rashomon_harness::hunt::{Entry, Hunt, is_hunt};
-use rashomon_harness::triage::{KnownIssues, Line};
+use rashomon_harness::internal::search::campaign::earlier_runs::EarlierRuns;
+use rashomon_harness::internal::search::campaign::log::{Loaded, LogError};
+use rashomon_harness::internal::search::campaign::plan::{Plan, Shard};
+use rashomon_harness::internal::search::campaign::summary::Summary;
+use rashomon_harness::internal::search::campaign::tally::Warning;
+use rashomon_harness::internal::search::campaign::triaged::{Triaged, lines_of_shard};
+use rashomon_harness::internal::search::hunt::is_hunt;
+use rashomon_harness::internal::search::hunt::state::{Entry, Hunt};
+use rashomon_harness::internal::search::triage::evidence::Line;
+use rashomon_harness::internal::search::triage::known::KnownIssues;
+use rashomon_harness::internal::search::triage::record::Record;
 
 use super::minimised::MinimisedRuns;
 use super::reported::name_of_run;
 
 /// The log of a campaign or a hunt.
 pub struct Stored {
+    /// The cells and seeds.
     pub plan: Plan,
     lines: Vec<Line>,
     /// One rerun for each finding of a hunt that only reruns showed.
     reruns: Vec<Line>,
     pub(super) known: KnownIssues,
+    /// The state of the hunt, if the log is a hunt's.
     pub hunt: Option<Hunt>,
+    /// The minimised runs of its violations.
     pub minimised: MinimisedRuns,
     /// The violations in the log that are superseded, or outside the plan.
     pub uncounted: Vec<Warning>,
@@ -29,7 +38,7 @@ pub struct Stored {
 
 impl Stored {
     /// `lines` are already checked against `known`.
-    pub fn of_campaign(plan: Plan, lines: Vec<Line>, known: KnownIssues) -> Self {
+    pub(crate) fn of_campaign(plan: Plan, lines: Vec<Line>, known: KnownIssues) -> Self {
         let (reruns, minimised, uncounted) = Default::default();
         Stored {
             plan,
@@ -82,6 +91,7 @@ impl Stored {
         Ok((Stored { uncounted, ..stored }, Summary::merged(&loaded)))
     }
 
+    /// Returns the record of each finished run.
     pub fn records(&self) -> Vec<Record> {
         self.lines.iter().map(|line| line.record.clone()).collect()
     }

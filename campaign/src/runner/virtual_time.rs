@@ -8,17 +8,19 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError};
 use std::{fmt, fs};
 
-use rashomon_checker::verdict::{FindingKind, VerdictKind};
-use rashomon_harness::campaign::{Cell, Ending, Record};
+use rashomon_checker::VerdictKind;
+use rashomon_checker::internal::verdict::finding::FindingKind;
+use rashomon_harness::internal::live_run::live::with_causes;
+use rashomon_harness::internal::search::triage::evidence::{Evidence, Line};
+use rashomon_harness::internal::search::triage::record::{Cell, Ending, Record};
+use rashomon_harness::internal::system::virtual_time::{Pace, VirtualRun, VirtualTime};
 use rashomon_harness::plan::Plan;
 use rashomon_harness::results::Results;
-use rashomon_harness::run::live::with_causes;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::run::{Finished, RunnerError};
-use rashomon_harness::system::{Pace, System, VirtualRun, VirtualTime};
-use rashomon_harness::triage::{Evidence, Line};
+use rashomon_harness::system::System;
 
-use super::CampaignExecutor;
+use super::executor::CampaignExecutor;
 
 /// The number of identical repetitions after which a seed counts as deterministic.
 const IDENTICAL_RUNS: usize = 2;

@@ -6,17 +6,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Parser;
-use rashomon_harness::campaign::{Cell, Part};
-use rashomon_harness::plan;
+use rashomon_harness::internal::plan::request;
+use rashomon_harness::internal::search::campaign::plan::Part;
+use rashomon_harness::internal::search::triage::known::KnownIssues;
+use rashomon_harness::internal::search::triage::record::Cell;
 use rashomon_harness::system::System;
-use rashomon_harness::triage::KnownIssues;
-use rashomon_nemesis::parse_duration;
+use rashomon_nemesis::internal::language::duration::parse_duration;
 
 use crate::options::{Expectation, PlanOptions, repeatable};
+use crate::runner::Failure;
+use crate::runner::campaign::CampaignSettings;
 use crate::runner::jobs::{
     Job, JobKind, Rejected, SCHEDULE, build_live_run_plan, name_of_faults, skip_rejected,
 };
-use crate::runner::{CampaignSettings, Failure};
 
 /// The number of runs that cannot be executed after which the others would probably fail alike.
 const ERRORS_MAX: u32 = 3;
@@ -100,7 +102,7 @@ impl Arguments {
         let job = |workload: &String, kinds: Option<&String>| {
             let options =
                 PlanOptions { nemesis: kinds.into_iter().cloned().collect(), ..self.plan.clone() };
-            let named = plan::workload(&**store, workload)?;
+            let named = request::workload(&**store, workload)?;
             let request = options.request(&**store, expect.clone(), Some(named))?;
             let plan = build_live_run_plan(&**store, &request, 0)?;
             let faults = match (&options.schedule, kinds) {

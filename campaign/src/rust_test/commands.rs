@@ -1,7 +1,7 @@
 //! The commands that repeat a run of a Rust test.
 
+use rashomon_checker::internal::common::text::quote;
 use rashomon_harness::plan::Plan;
-use rashomon_harness::shell::quote;
 
 use super::options::TestOptions;
 

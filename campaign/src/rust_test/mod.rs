@@ -13,11 +13,12 @@ use std::thread;
 use std::time::Duration;
 
 use rashomon_checker::consistency::Clocks;
-use rashomon_harness::campaign::Ending;
-use rashomon_harness::embedded::{Embedded, TestedStore};
-use rashomon_harness::guarantees::Guarantees;
-use rashomon_harness::run::live::with_causes;
-use rashomon_harness::run::own_program_command;
+use rashomon_checker::verdict::Guarantees;
+use rashomon_harness::embedded::Embedded;
+use rashomon_harness::internal::embedded::tested::TestedStore;
+use rashomon_harness::internal::live_run::live::with_causes;
+use rashomon_harness::internal::live_run::own_program::own_program_command;
+use rashomon_harness::internal::search::triage::record::Ending;
 
 use options::{Setting, TestOptions};
 use run::Invocation;

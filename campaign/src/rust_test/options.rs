@@ -7,8 +7,8 @@ use clap::error::{ContextKind, ErrorKind};
 use clap::parser::ValueSource;
 use clap::{ArgAction, CommandFactory, Parser};
 use rashomon_checker::consistency::Clocks;
-use rashomon_harness::guarantees::Guarantees;
-use rashomon_harness::shell::quote;
+use rashomon_checker::internal::common::text::quote;
+use rashomon_checker::verdict::Guarantees;
 
 use super::arguments::Arguments;
 use crate::options::{Expectation, PlanOptions, is_overridden};

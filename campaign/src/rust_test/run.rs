@@ -5,18 +5,20 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use rashomon_harness::campaign::{Cell, Ending};
-use rashomon_harness::embedded::TestSettings;
+use rashomon_harness::internal::embedded::tested::TestSettings;
+use rashomon_harness::internal::search::triage::record::{Cell, Ending};
+use rashomon_harness::internal::system::properties::Properties;
 use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_harness::system::{Properties, System};
+use rashomon_harness::system::System;
 use tokio::sync::watch;
 
 use super::commands::{Commands, VARIABLE};
 use super::options::TestOptions;
 use super::summary::summarise;
 use crate::output::OutputKind;
-use crate::runner::{Campaign, Environment, Failure, Observer};
+use crate::runner::campaign::Campaign;
+use crate::runner::{Environment, Failure, Observer};
 
 /// A test, without the type of its nodes.
 pub(super) struct Invocation {

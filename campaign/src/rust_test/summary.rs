@@ -4,24 +4,28 @@ use std::fs;
 use std::io::{self, Write};
 use std::path::Path;
 
-use rashomon_harness::campaign::{Ending, Triaged};
-use rashomon_harness::facts::{Warning, WarningKind};
-use rashomon_harness::figures::{count, many};
+use rashomon_harness::internal::facts::notes::{Warning, WarningKind};
+use rashomon_harness::internal::run_files::redaction::redact_output;
+use rashomon_harness::internal::search::campaign::triaged::Triaged;
+use rashomon_harness::internal::search::triage::evidence::Evidence;
+use rashomon_harness::internal::search::triage::record::Ending;
+use rashomon_harness::internal::text::figures::{count, many};
 use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_harness::system::redaction::redact_output;
-use rashomon_harness::triage::Evidence;
-use rashomon_report::campaign as report;
-use rashomon_report::finding::last_distinct_lines;
-use rashomon_report::hunt::{other_violations, reproduction_rate, reproduction_text};
-use rashomon_report::terminal::{Detail, Look, Styled, printable};
+use rashomon_report::internal::campaign as report;
+use rashomon_report::internal::document::look::{Detail, Look};
+use rashomon_report::internal::document::styled::Styled;
+use rashomon_report::internal::finding::logs::last_distinct_lines;
+use rashomon_report::internal::hunt::reproduction_rate;
+use rashomon_report::internal::hunt::view::{other_violations, reproduction_text};
+use rashomon_report::internal::terminal::run_summary::printable;
 
 use super::arguments::Arguments;
 use crate::output::OutputKind;
+use crate::runner::campaign::{CampaignResult, CampaignSettings};
 use crate::runner::jobs::Job;
-use crate::runner::{
-    CampaignResult, CampaignSettings, PAGE_FILE, find_run, save_entries, write_page,
-};
+use crate::runner::page::{PAGE_FILE, save_entries, write_page};
+use crate::runner::reported::find_run;
 
 /// The number of log lines that precede a violation in the summary.
 const LOG_LINES: usize = 30;
@@ -38,12 +42,20 @@ pub(super) fn summarise(
     let CampaignResult { stored, triaged, repeated, reproduction, stage, saved } = result;
     parts.extend(saved.err().map(|error| format!("warning: {error}")));
     let mut verdict = triaged.summary.verdict;
-    let mut view = report::view(&triaged, Some(&directory.display().to_string()));
+    let mut view = rashomon_report::internal::campaign::view::view(
+        &triaged,
+        Some(&directory.display().to_string()),
+    );
     view.remove_dead_links(directory);
     if verdict != Ending::Valid || settings.limits.keep_valid || arguments.out.is_some() {
         let entries = save_entries(&mut view, directory, arguments.known.as_deref());
         parts.extend(entries.err().map(|error| format!("warning: {error}")));
-        match write_page(directory, &report::view(&triaged, None), &stored, stage) {
+        match write_page(
+            directory,
+            &rashomon_report::internal::campaign::view::view(&triaged, None),
+            &stored,
+            stage,
+        ) {
             Ok(path) => view.page_path = Some(path),
             Err(error) => parts.push(format!("warning: cannot write {PAGE_FILE}: {error}")),
         }

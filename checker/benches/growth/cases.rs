@@ -5,7 +5,9 @@ use std::rc::Rc;
 
 use clap::Parser;
 use rashomon_checker::VerdictKind;
-use rashomon_checker::transactions::{ElleLevel, Isolation, Level, Order};
+use rashomon_checker::internal::transactions::elle_models::ElleLevel;
+use rashomon_checker::internal::transactions::level::{Isolation, Order};
+use rashomon_checker::verdict::Level;
 
 use super::cell::{Case, Omission, Requirement, Variation};
 use super::collections;

@@ -3,9 +3,10 @@
 
 use std::rc::Rc;
 
-use rashomon_checker::transactions::{ElleLevel, Level};
-use rashomon_checker::verdict::guarantees::{Guarantees, Row, Status};
-use rashomon_checker::verdict::{ModelChoice, Report};
+use rashomon_checker::internal::transactions::elle_models::ElleLevel;
+use rashomon_checker::internal::verdict::guarantees::{Row, Status};
+use rashomon_checker::internal::verdict::input::detect::ModelChoice;
+use rashomon_checker::verdict::{Guarantees, Level, Report};
 use rashomon_checker::{Spec, VerdictKind};
 use serde::{Deserialize, Serialize};
 

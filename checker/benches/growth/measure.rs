@@ -7,9 +7,8 @@ use std::process::Command;
 use std::time::Duration;
 use std::{env, fs};
 
-use rashomon_checker::VerdictKind;
-use rashomon_checker::linearizability::Options;
-use rashomon_checker::verdict::guarantees::Row;
+use rashomon_checker::internal::verdict::guarantees::Row;
+use rashomon_checker::{Options, VerdictKind};
 use rustix::process::{Resource, Rlimit, Signal, setrlimit};
 use rustix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};

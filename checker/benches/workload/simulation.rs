@@ -9,7 +9,9 @@ use std::sync::Arc;
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use rashomon_checker::history::{Event, EventType, Format, Process, Value, Writer};
+use rashomon_checker::history::{Format, Value};
+use rashomon_checker::internal::history::event::{Event, EventType, Process};
+use rashomon_checker::internal::history::write::Writer;
 
 /// An operation that a client invokes.
 #[derive(Clone, Debug)]

@@ -15,7 +15,8 @@ use super::{
     CollectionError, Property, PropertyTally, describe_operation, group_by_key, invalid_operation,
     succeeded,
 };
-use crate::history::{History, Operation, Value};
+use crate::history::operation::{History, Operation};
+use crate::history::value::Value;
 
 /// A summary of the account balances that one read returned.
 #[derive(Default)]

@@ -9,7 +9,8 @@
 //! whole reply, so the result may also be a map with the payload under `echo`.
 
 use super::{Property, PropertyTally, describe_operation, succeeded};
-use crate::history::{History, Value};
+use crate::history::operation::History;
+use crate::history::value::Value;
 
 pub(super) fn check(history: &History) -> Vec<Property> {
     let mut same = PropertyTally::new("same-echo", true);

@@ -3,7 +3,7 @@
 
 use std::num::IntErrorKind;
 
-use crate::history::Value;
+use crate::history::value::Value;
 
 /// Returns `value` as an integer. The error is the end of a message, such as "which is not an
 /// integer".

@@ -26,7 +26,8 @@ use super::{
     CollectionError, Property, PropertyTally, describe_operation, group_by_key, invalid_operation,
     succeeded,
 };
-use crate::history::{History, NEVER, Operation, Outcome, Value};
+use crate::history::operation::{History, NEVER, Operation, Outcome};
+use crate::history::value::Value;
 
 const NANOS_PER_MILLISECOND: u64 = 1_000_000;
 

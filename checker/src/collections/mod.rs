@@ -30,10 +30,13 @@ use indexmap::IndexMap;
 use rustc_hash::FxBuildHasher;
 
 use crate::common::vocabulary;
-use crate::consistency::{Guarantee, GuaranteeResult, Violation};
-use crate::engines::Budget;
-use crate::history::{History, OpId, Operation, Outcome, Place, Value, ValueId};
-use crate::model::FunctionUsage;
+use crate::consistency::guarantee::Guarantee;
+use crate::consistency::result::{GuaranteeResult, Violation};
+use crate::history::operation::{History, OpId, Operation, Outcome, Place};
+use crate::history::value::Value;
+use crate::history::value::intern::ValueId;
+use crate::model::budget::Budget;
+use crate::model::inference::FunctionUsage;
 
 /// A workload-specific checker, such as Jepsen's `bank` or `set-full`, with its options.
 ///
@@ -90,7 +93,7 @@ pub struct Property {
 impl Property {
     /// Returns the equivalent consistency guarantee, if any. For example, `no-lost-messages`
     /// corresponds to `no-lost-writes`.
-    pub fn guarantee(&self) -> Option<Guarantee> {
+    pub(crate) fn guarantee(&self) -> Option<Guarantee> {
         Guarantee::of_property(self.name)
     }
 }
@@ -128,7 +131,7 @@ impl Collection {
     pub const NAMES: [&'static str; 9] = vocabulary::COLLECTIONS;
 
     /// Returns the name of the collection, without options.
-    pub fn name(&self) -> &'static str {
+    pub(crate) fn name(&self) -> &'static str {
         match self {
             Collection::Bank { .. } => "bank",
             Collection::SetFull { .. } => "set-full",
@@ -151,7 +154,7 @@ impl Collection {
     /// Infers the workload from the operation names in `history`. Returns `None` if they are
     /// ambiguous, or if a linearizability model also supports them (as with sets), because that is
     /// the stronger check.
-    pub fn suggest(history: &History) -> Option<Collection> {
+    pub(crate) fn suggest(history: &History) -> Option<Collection> {
         let usage = FunctionUsage::of(history);
         let has_only = |name: &str| usage.has_only(Collection::operations(name));
         if has_only("bank") && usage.has(&["transfer"]) {
@@ -179,7 +182,7 @@ impl Collection {
     }
 
     /// Returns the names of the collection checkers that support every operation name in `history`.
-    pub fn candidates(history: &History) -> Vec<&'static str> {
+    pub(crate) fn candidates(history: &History) -> Vec<&'static str> {
         let fits = |name: &&str| history.functions().all(|f| Self::operations(name).contains(&f));
         Self::NAMES.into_iter().filter(fits).collect()
     }
@@ -397,7 +400,9 @@ fn succeeded(operation: &Operation<'_>) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::read_bytes;
+    use crate::consistency::result::GuaranteeResult;
+    use crate::history::operation::History;
+    use crate::history::read::read_bytes;
 
     /// Checks a history in Jepsen's log format. Returns the names of the violated properties, and
     /// the names of the properties that were tested and held.

@@ -19,7 +19,9 @@ use super::{
     CollectionError, Property, PropertyTally, describe_operation, group_by_key, invalid_operation,
     succeeded,
 };
-use crate::history::{History, Operation, Value, ValueId};
+use crate::history::operation::{History, Operation};
+use crate::history::value::Value;
+use crate::history::value::intern::ValueId;
 
 pub(super) fn check(history: &History, session: bool) -> Result<Vec<Property>, CollectionError> {
     let mut global = PropertyTally::new("monotonic", !session);

@@ -32,7 +32,9 @@ use super::{
     CollectionError, Property, PropertyTally, describe_operation, group_by_key, invalid_operation,
     succeeded,
 };
-use crate::history::{History, OpId, Operation, Outcome, Value, ValueId};
+use crate::history::operation::{History, OpId, Operation, Outcome};
+use crate::history::value::Value;
+use crate::history::value::intern::ValueId;
 
 /// All enqueues and deliveries of one message value, which may be enqueued more than once.
 #[derive(Debug, Default)]
@@ -237,7 +239,7 @@ fn queue_was_emptied(operations: &[Operation<'_>]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::super::tests::{check_properties, violated_and_held, violation_message};
-    use crate::consistency::GuaranteeResult;
+    use crate::consistency::result::GuaranteeResult;
 
     fn history_text(steps: &[&str]) -> String {
         let step = |step: &&str| match step.strip_prefix('+') {

@@ -19,7 +19,8 @@ use super::{
     CollectionError, Property, PropertyTally, describe_operation, group_by_key, invalid_operation,
     succeeded,
 };
-use crate::history::{History, Operation, Outcome, ValueId};
+use crate::history::operation::{History, Operation, Outcome};
+use crate::history::value::intern::ValueId;
 
 /// The operations that determine whether one set element is present, stale, lost or was never
 /// added.

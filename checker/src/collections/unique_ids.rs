@@ -11,7 +11,8 @@
 use rustc_hash::FxHashMap;
 
 use super::{Property, PropertyTally, describe_operation, group_by_key, succeeded};
-use crate::history::{History, OpId, ValueId};
+use crate::history::operation::{History, OpId};
+use crate::history::value::intern::ValueId;
 
 pub(super) fn check(history: &History) -> Vec<Property> {
     let mut unique = PropertyTally::new("unique", true);

@@ -2,10 +2,8 @@
 
 pub(crate) mod bisect;
 pub(crate) mod paths;
-#[doc(hidden)]
 pub mod sort;
 pub(crate) mod stopwatch;
-#[doc(hidden)]
 pub mod text;
 pub(crate) mod threads;
 pub(crate) mod vocabulary;

@@ -34,7 +34,7 @@ pub fn printable(text: &str) -> Cow<'_, str> {
 /// Like [`printable`], but also escapes newlines and tabs. Use it for a name that is put into a message.
 ///
 /// ```
-/// assert_eq!(rashomon_checker::text::one_line("a\nb\u{202e}é"), r"a\nb\u{202e}é");
+/// assert_eq!(rashomon_checker::internal::common::text::one_line("a\nb\u{202e}é"), r"a\nb\u{202e}é");
 /// ```
 pub fn one_line(name: impl Display) -> String {
     escape_matching(&name.to_string(), is_unsafe).into_owned()
@@ -44,7 +44,7 @@ pub fn one_line(name: impl Display) -> String {
 /// [`one_line`] would change gets the `$'…'` quotes of Bash, Zsh and POSIX.1-2024.
 ///
 /// ```
-/// use rashomon_checker::text::quote;
+/// use rashomon_checker::internal::common::text::quote;
 ///
 /// assert_eq!(quote("eventual:r=1,w=1"), "eventual:r=1,w=1");
 /// assert_eq!(quote("my runs;ls"), "'my runs;ls'");
@@ -76,7 +76,7 @@ pub fn quote(word: impl Display) -> String {
 /// Returns the first `max_chars` characters of `text`, followed by an ellipsis if it has more.
 ///
 /// ```
-/// use rashomon_checker::text::truncate_after;
+/// use rashomon_checker::internal::common::text::truncate_after;
 ///
 /// assert_eq!(truncate_after("größer", 4), "größ…");
 /// assert_eq!(truncate_after("größer", 6), "größer");
@@ -99,7 +99,7 @@ pub fn truncate_with_ellipsis(text: &str, max_chars: usize) -> String {
 /// Returns the longest prefix of `text` that has at most `max_bytes` bytes.
 ///
 /// ```
-/// use rashomon_checker::text::prefix_within;
+/// use rashomon_checker::internal::common::text::prefix_within;
 ///
 /// assert_eq!(prefix_within("größer", 3), "gr");
 /// assert_eq!(prefix_within("größer", 99), "größer");

@@ -8,9 +8,14 @@
 
 use std::borrow::Cow;
 
+use super::check::ResultAccumulator;
 use super::objects::{DataType, Object, ObjectsByKey, Read};
-use super::{GuaranteeResult, ResultAccumulator, Violation};
-use crate::history::{OpId, Value, ValueId};
+use super::result::{GuaranteeResult, Violation};
+use crate::consistency::objects::FINAL_READS;
+use crate::consistency::result::NOT_READ_TWICE;
+use crate::history::operation::OpId;
+use crate::history::value::Value;
+use crate::history::value::intern::ValueId;
 
 pub(super) fn check(objects: &ObjectsByKey<'_>) -> GuaranteeResult {
     if !objects.has_final_reads {
@@ -32,7 +37,7 @@ pub(super) fn check(objects: &ObjectsByKey<'_>) -> GuaranteeResult {
         }
     }
     if tally.tested == 0 {
-        tally.mark_unknown(|| super::NOT_READ_TWICE.to_owned());
+        tally.mark_unknown(|| NOT_READ_TWICE.to_owned());
     }
     tally.finish()
 }
@@ -40,7 +45,7 @@ pub(super) fn check(objects: &ObjectsByKey<'_>) -> GuaranteeResult {
 /// Returns the unknown result for a history without final reads (reads made after all faults are
 /// healed and writes have stopped).
 pub(super) fn unknown_without_final_reads() -> GuaranteeResult {
-    let mark = super::FINAL_READS;
+    let mark = FINAL_READS;
     GuaranteeResult::Unknown {
         why: format!("the history has no final reads: it lacks a `{mark}` event"),
     }

@@ -6,11 +6,11 @@
 //! explosion* in Riak). A writer has certainly seen the values that the latest read of its process
 //! returned, because clients send the causal context of that read with the write.
 
+use super::check::ResultAccumulator;
 use super::objects::{DataType, Object, ObjectsByKey, Read};
+use super::result::{GuaranteeResult, Violation};
 use super::sibling_causality::{CertainReplacements, unique_write_of};
-use super::{GuaranteeResult, ResultAccumulator, Violation};
-use crate::engines::Budget;
-use crate::linearizability::Resource;
+use crate::model::budget::{Budget, Resource};
 
 pub(super) fn check(objects: &ObjectsByKey<'_>, budget: &Budget) -> GuaranteeResult {
     let mut tally = ResultAccumulator::default();

@@ -18,14 +18,18 @@
 
 use rustc_hash::FxHashSet;
 
+use super::check::ResultAccumulator;
 use super::convergence::unknown_without_final_reads;
+use super::guarantee::Guarantee;
 use super::objects::{DataType, Object, ObjectsByKey, Read, Write};
 use super::possible_sums::PossibleSums;
+use super::result::{GuaranteeResult, Violation};
 use super::sibling_causality::{CertainReplacements, PossibleReplacements, unique_write_of};
 use super::write_order::{self, Assumption};
-use super::{Guarantee, GuaranteeResult, ResultAccumulator, Violation};
-use crate::engines::Budget;
-use crate::history::{OpId, ValueId};
+use crate::consistency::result::NOT_READ;
+use crate::history::operation::OpId;
+use crate::history::value::intern::ValueId;
+use crate::model::budget::Budget;
 
 /// Checks `guarantee`, which is `no-lost-writes` or `no-resurrection`.
 pub(super) fn check(
@@ -61,7 +65,7 @@ pub(super) fn check(
         }
     }
     if !has_reads {
-        tally.mark_unknown(|| super::NOT_READ.to_owned());
+        tally.mark_unknown(|| NOT_READ.to_owned());
     }
     tally.finish()
 }

@@ -11,20 +11,21 @@ use std::borrow::Cow;
 use indexmap::IndexMap;
 use rustc_hash::{FxBuildHasher, FxHashMap};
 
-use super::{Guarantee, Options};
-use crate::history::{History, OpId, Operation, Outcome, Value, ValueId};
-use crate::model::NilRead;
+use super::guarantee::Guarantee;
+use super::options::Options;
+use crate::history::operation::{self, History, OpId, Operation, Outcome};
+use crate::history::value::Value;
+use crate::history::value::intern::ValueId;
+use crate::model::built_in::NilRead;
 use crate::model::objects::kv::found_nothing;
 
 /// The `f` field of the event that announces the final reads, which follow once all faults are
 /// healed and all clients have finished. A non-client process, such as the nemesis, records this
 /// event.
-#[doc(hidden)]
-pub const FINAL_READS: &str = crate::history::FINAL_READS;
+pub const FINAL_READS: &str = operation::FINAL_READS;
 
 /// Prefix of the error of a compare-and-set that found an unexpected value. The actual value
 /// follows the prefix, and counts as observed by the client.
-#[doc(hidden)]
 pub const MISMATCH: &str = "mismatch: the value was ";
 
 /// The operations of a history grouped by key, with the keys in order of first use.
@@ -107,7 +108,7 @@ pub(super) struct OperationSpan {
     pub(super) id: OpId,
     pub(super) process: u64,
     pub(super) call: u32,
-    /// Position of the completion in the history, or [`NEVER`](crate::history::NEVER) for an
+    /// Position of the completion in the history, or [`NEVER`](crate::history::operation::NEVER) for an
     /// indeterminate operation.
     pub(super) ret: u32,
     pub(super) is_acknowledged: bool,

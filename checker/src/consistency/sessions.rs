@@ -8,13 +8,15 @@
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
+use super::check::ResultAccumulator;
+use super::guarantee::Guarantee;
 use super::objects::{DataType, Object, ObjectsByKey, Read};
+use super::result::{GuaranteeResult, Violation};
 use super::sibling_causality::PossibleReplacements;
 use super::write_order::{self, Assumption};
-use super::{Guarantee, GuaranteeResult, ResultAccumulator, Violation};
-use crate::engines::Budget;
-use crate::history::{OpId, ValueId};
-use crate::linearizability::Resource;
+use crate::history::operation::OpId;
+use crate::history::value::intern::ValueId;
+use crate::model::budget::{Budget, Resource};
 
 /// Checks `guarantee`, which is one of the four session guarantees.
 pub(super) fn check(

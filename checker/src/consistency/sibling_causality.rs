@@ -16,9 +16,9 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::objects::{FailedCas, Object, Read};
 use super::shared_clock::{ClockMemory, SharedClock};
-use crate::engines::Budget;
-use crate::history::{OpId, ValueId};
-use crate::linearizability::Resource;
+use crate::history::operation::OpId;
+use crate::history::value::intern::ValueId;
+use crate::model::budget::{Budget, Resource};
 
 /// An operation that advances a session's vector clock.
 enum SessionEvent<'a> {

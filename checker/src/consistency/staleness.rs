@@ -12,9 +12,9 @@
 
 use serde::Serialize;
 
-use super::Options;
 use super::objects::{DataType, Object, ObjectsByKey, Read, is_read};
-use crate::history::{History, OpId, Operation, Outcome};
+use super::options::Options;
+use crate::history::operation::{History, OpId, Operation, Outcome};
 
 /// The staleness of the reads in a history.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -49,7 +49,6 @@ pub fn staleness(history: &History, options: &Options) -> Staleness {
 type Filter = dyn Fn(&Operation<'_>) -> bool;
 
 /// Like [`staleness`], but only for the reads that `is_counted` accepts.
-#[doc(hidden)]
 pub fn staleness_of(history: &History, options: &Options, is_counted: &Filter) -> Staleness {
     let mut objects = ObjectsByKey::new(history, options);
     let mut all = Staleness { reads: 0, stale: Vec::new(), unjudged: 0 };

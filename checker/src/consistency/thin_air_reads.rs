@@ -4,11 +4,13 @@
 //! This is the weakest guarantee. It forbids Adya's G1a (aborted reads) for single operations, and
 //! *thin-air reads* (Bouajjani et al., "On Verifying Causal Consistency", POPL 2017).
 
+use super::check::ResultAccumulator;
 use super::objects::{DataType, Object, ObjectsByKey, OperationSpan, Read, Write};
 use super::possible_sums::PossibleSums;
-use super::{GuaranteeResult, ResultAccumulator, Violation, write_order};
-use crate::engines::Budget;
-use crate::history::ValueId;
+use super::result::{GuaranteeResult, Violation};
+use super::write_order;
+use crate::history::value::intern::ValueId;
+use crate::model::budget::Budget;
 
 pub(super) fn check(objects: &ObjectsByKey<'_>, budget: &Budget) -> GuaranteeResult {
     let mut tally = ResultAccumulator::default();

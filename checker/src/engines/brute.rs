@@ -4,7 +4,7 @@
 //! accepts an order that respects real time and is valid for the model. This takes exponential time
 //! but is obviously correct, so all faster engines are tested against it.
 
-use crate::history::NEVER;
+use crate::history::operation::NEVER;
 use crate::model::{Call, Specification};
 
 /// Maximum number of operations that the brute-force check accepts.

@@ -10,8 +10,10 @@
 
 use std::sync::Arc;
 
-use crate::history::{History, Value};
-use crate::model::{Call, InternedObject, InternedSpecification, Part, Specification};
+use crate::history::operation::History;
+use crate::history::value::Value;
+use crate::model::interned::{InternedObject, InternedSpecification};
+use crate::model::{Call, Part, Specification};
 
 /// The combined specification of several objects.
 #[derive(Debug)]

@@ -5,8 +5,9 @@
 //! never backtrack, and succeed on every linearizable history. So a linearizable history stays
 //! linearizable without a beginning of their order after which the lock is free.
 
-use crate::engines::{Budget, Engine, Outcome, Problem};
-use crate::history::NEVER;
+use crate::history::operation::NEVER;
+use crate::model::budget::Budget;
+use crate::model::problem::{Engine, Outcome, Problem};
 use crate::model::{Call, Specification};
 
 /// An indeterminate operation is old if more than this many updates are ordered from it on. Otherwise

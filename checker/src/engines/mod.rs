@@ -14,33 +14,26 @@
 //! histories to the general one. All measure time by *history position*: the index of an invocation
 //! or completion among all events of the history.
 
-#[doc(hidden)]
 pub mod brute;
 pub(crate) mod combined_objects;
 mod elements;
 pub(crate) mod etcd;
-mod general;
+pub(crate) mod general;
 mod lazy;
 mod lock_narrowing;
 mod multi_register;
-mod options;
+pub(crate) mod options;
 mod rationing;
 pub(crate) mod scheduling;
 mod specialised;
-mod windows;
-pub(crate) mod witness;
+pub(crate) mod windows;
+pub mod witness;
 pub(crate) mod zones;
 
+use crate::model::budget::{Budget, Resource};
+use crate::model::problem::{Engine, Outcome, Problem};
 use crate::model::{Call, Specification};
 use crate::verifier::verify_object;
-use elements::{Selection, select_groups};
-
-pub(crate) use crate::model::budget::{Budget, BudgetMeter, Limit, Resource};
-pub(crate) use crate::model::problem::{Engine, Outcome, Problem};
-pub(crate) use general::{Cuts, Reachable, configurations};
-pub use options::Options;
-pub(crate) use windows::Prefix;
-pub use witness::Witness;
 
 impl<S: Specification> Problem<'_, S> {
     /// Returns whether the verifier accepts `order` as a linearization.

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use super::{Engine, Limit};
+use crate::model::budget::Limit;
+use crate::model::problem::Engine;
 
 /// Limits and settings for a linearizability check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -12,9 +12,10 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-use super::decide_object;
-use super::{Budget, Decision, Engine, Outcome};
+use super::{Decision, decide_object};
 use crate::common::threads;
+use crate::model::budget::Budget;
+use crate::model::problem::{Engine, Outcome};
 use crate::model::{Part, Specification};
 
 /// The patience of the first visit, and the same for a model whose steps are slow.

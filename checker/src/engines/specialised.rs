@@ -1,27 +1,43 @@
 //! The algorithms that serve each built-in model.
 
-use super::{Engine, elements, etcd, lazy, lock_narrowing, multi_register, windows, zones};
-use crate::history::ValueId;
+use super::{etcd, lazy, lock_narrowing, multi_register, windows};
+use crate::engines::elements::container::{self, priority_queue, queue, stack};
+use crate::engines::elements::two_state::{decide_mutex, decide_set};
+use crate::engines::elements::{counter, fencing_token, grow_only_set, owner_lock};
+use crate::engines::etcd::narrowing;
+use crate::engines::lazy::count::find_shortage;
+use crate::engines::zones::{kv, register};
+use crate::history::value::intern::ValueId;
+use crate::model::Specification;
 use crate::model::etcd::EtcdSpecification;
+use crate::model::objects::cas_register::CasRegister;
+use crate::model::objects::container::{Container, Discipline};
 use crate::model::objects::container_items::{Items, Ordered};
-use crate::model::problem::{Algorithms, Specialised};
-use crate::model::{
-    CasRegister, Container, Content, Counter, Discipline, FencingToken, Fifo, GrowOnlySet,
-    KeyOperation, Kv, Lifo, MultiRegister, Mutex, OwnerLock, Priority, Set, Specification,
-};
+use crate::model::objects::counter::Counter;
+use crate::model::objects::fencing_token::FencingToken;
+use crate::model::objects::grow_only_set::GrowOnlySet;
+use crate::model::objects::kv::{Content, KeyOperation, Kv};
+use crate::model::objects::multi_register::MultiRegister;
+use crate::model::objects::mutex::Mutex;
+use crate::model::objects::owner_lock::OwnerLock;
+use crate::model::objects::priority_queue::Priority;
+use crate::model::objects::queue::Fifo;
+use crate::model::objects::set::Set;
+use crate::model::objects::stack::Lifo;
+use crate::model::problem::{Algorithms, Engine, Specialised};
 
 impl Specialised for CasRegister {
     const SPECIALISED: Algorithms<Self> = Algorithms {
         engines: &[Engine::Zones, Engine::Lazy],
         decide_with: |engine, problem, budget| match engine {
-            Engine::Zones => zones::decide_register(problem, budget),
+            Engine::Zones => register::decide(problem, budget),
             Engine::Lazy => {
                 lazy::decide(*problem.start, problem.calls, |&operation| Some(operation), budget)
             }
             Engine::Elements | Engine::General => None,
         },
         count: |register, calls| {
-            lazy::find_shortage(register.init(), calls, |&operation| Some(operation))
+            find_shortage(register.init(), calls, |&operation| Some(operation))
         },
         ..Algorithms::NONE
     };
@@ -31,7 +47,7 @@ impl Specialised for Kv {
     const SPECIALISED: Algorithms<Self> = Algorithms {
         engines: &[Engine::Zones, Engine::Lazy],
         decide_with: |engine, problem, budget| match (engine, problem.start) {
-            (Engine::Zones, _) => zones::decide_kv(problem, budget),
+            (Engine::Zones, _) => kv::decide(problem, budget),
             (Engine::Lazy, &Content::Whole(start)) => {
                 let decided =
                     lazy::decide(start, problem.calls, KeyOperation::as_register, budget)?;
@@ -40,7 +56,7 @@ impl Specialised for Kv {
             (Engine::Lazy, _) => windows::decide(problem, budget),
             (Engine::Elements | Engine::General, _) => None,
         },
-        count: |_, calls| lazy::find_shortage(ValueId::NIL, calls, KeyOperation::as_register),
+        count: |_, calls| find_shortage(ValueId::NIL, calls, KeyOperation::as_register),
         ..Algorithms::NONE
     };
 }
@@ -57,7 +73,7 @@ impl Specialised for EtcdSpecification {
     const SPECIALISED: Algorithms<Self> = Algorithms {
         engines: &[Engine::Elements],
         decide_with: |_, problem, budget| etcd::decide(problem, budget),
-        narrow: |_, calls, _, budget| etcd::narrow(calls, budget),
+        narrow: |_, calls, _, budget| narrowing::narrow(calls, budget),
         ..Algorithms::NONE
     };
 }
@@ -65,8 +81,8 @@ impl Specialised for EtcdSpecification {
 impl Specialised for Counter {
     const SPECIALISED: Algorithms<Self> = Algorithms {
         engines: &[Engine::Elements],
-        decide_with: |_, problem, budget| elements::decide_counter(problem, budget),
-        narrow: |_, calls, _, budget| elements::narrow_counter(calls, budget),
+        decide_with: |_, problem, budget| counter::decide(problem, budget),
+        narrow: |_, calls, _, budget| counter::narrow(calls, budget),
         ..Algorithms::NONE
     };
 }
@@ -74,7 +90,7 @@ impl Specialised for Counter {
 impl Specialised for Set {
     const SPECIALISED: Algorithms<Self> = Algorithms {
         engines: &[Engine::Elements],
-        decide_with: |_, problem, budget| elements::decide_set(problem, budget),
+        decide_with: |_, problem, budget| decide_set(problem, budget),
         ..Algorithms::NONE
     };
 }
@@ -82,10 +98,8 @@ impl Specialised for Set {
 impl Specialised for GrowOnlySet {
     const SPECIALISED: Algorithms<Self> = Algorithms {
         engines: &[Engine::Elements],
-        decide_with: |_, problem, budget| elements::decide_grow_only_set(problem, budget),
-        narrow: |_, calls, proof, budget| {
-            Some(elements::narrow_grow_only_set(calls, proof, budget))
-        },
+        decide_with: |_, problem, budget| grow_only_set::decide(problem, budget),
+        narrow: |_, calls, proof, budget| Some(grow_only_set::narrow(calls, proof, budget)),
         ..Algorithms::NONE
     };
 }
@@ -93,7 +107,7 @@ impl Specialised for GrowOnlySet {
 impl Specialised for Mutex {
     const SPECIALISED: Algorithms<Self> = Algorithms {
         engines: &[Engine::Elements],
-        decide_with: |_, problem, budget| elements::decide_mutex(problem, budget),
+        decide_with: |_, problem, budget| decide_mutex(problem, budget),
         narrow: |lock, calls, _, budget| lock_narrowing::narrow(lock, calls, budget),
         ..Algorithms::NONE
     };
@@ -102,7 +116,7 @@ impl Specialised for Mutex {
 impl Specialised for OwnerLock {
     const SPECIALISED: Algorithms<Self> = Algorithms {
         engines: &[Engine::Elements],
-        decide_with: |_, problem, budget| elements::decide_owner_lock(problem, budget),
+        decide_with: |_, problem, budget| owner_lock::decide(problem, budget),
         narrow: |lock, calls, _, budget| lock_narrowing::narrow(lock, calls, budget),
         ..Algorithms::NONE
     };
@@ -111,7 +125,7 @@ impl Specialised for OwnerLock {
 impl Specialised for FencingToken {
     const SPECIALISED: Algorithms<Self> = Algorithms {
         engines: &[Engine::Elements],
-        decide_with: |_, problem, budget| elements::decide_fencing_token(problem, budget),
+        decide_with: |_, problem, budget| fencing_token::decide(problem, budget),
         ..Algorithms::NONE
     };
 }
@@ -119,9 +133,13 @@ impl Specialised for FencingToken {
 impl<D: Discipline> Specialised for Container<D> {
     const SPECIALISED: Algorithms<Self> = Algorithms {
         engines: &[Engine::Elements],
-        decide_with: |_, problem, budget| elements::decide_container(problem, budget),
+        decide_with: |_, problem, budget| container::decide(problem, budget),
         narrow: |container, calls, _, budget| {
-            Some(elements::narrow_container(container.discipline(), calls, budget))
+            Some(super::elements::container::narrowing::narrow(
+                container.discipline(),
+                calls,
+                budget,
+            ))
         },
         ..Algorithms::NONE
     };
@@ -129,18 +147,18 @@ impl<D: Discipline> Specialised for Container<D> {
 
 impl Ordered for Fifo {
     fn find_order(&self, items: &Items<Self::Item>, emit: impl FnMut(u32)) -> bool {
-        elements::order_queue(items, emit)
+        queue::order(items, emit)
     }
 }
 
 impl Ordered for Lifo {
     fn find_order(&self, items: &Items<Self::Item>, emit: impl FnMut(u32)) -> bool {
-        elements::order_stack(items, emit)
+        stack::order(items, emit)
     }
 }
 
 impl Ordered for Priority {
     fn find_order(&self, items: &Items<Self::Item>, emit: impl FnMut(u32)) -> bool {
-        elements::order_priority_queue(*self, items, emit)
+        priority_queue::order(*self, items, emit)
     }
 }

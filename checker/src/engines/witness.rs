@@ -2,8 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::history::{History, NEVER, OpId};
-use crate::model::{Call, Model, Part, Specification, Visitor};
+use crate::history::operation::{History, NEVER, OpId};
+use crate::model::built_in::Model;
+use crate::model::{Call, Part, Specification, Visitor};
 use crate::verifier::{self, Accepted, CertificateError, ClientStep};
 
 /// A valid order of the operations of a history.
@@ -19,7 +20,7 @@ impl Witness {
     /// Returns each operation with a linearization point for it, given as a position among the
     /// history's events. The point is the operation's invocation, or the previous operation's point
     /// if that is later. It always precedes the operation's completion.
-    pub fn points(&self, history: &History) -> Vec<(OpId, u32)> {
+    pub(crate) fn points(&self, history: &History) -> Vec<(OpId, u32)> {
         let mut now = 0;
         let point = |&id: &OpId| {
             now = now.max(history.operation(id).call());

@@ -1,12 +1,14 @@
 //! The classification of violations that serves each built-in model.
 
-use super::{Case, ProvenCause, kv, mutex, register, set};
-use crate::model::MicroOperation::{self, Read, Write};
-use crate::model::cause::Diagnosed;
-use crate::model::objects::multi_register::last_written_value;
-use crate::model::{
-    Call, CasRegister, GrowOnlySet, Kv, MultiRegister, Mutex, RegisterOperation, Specification,
-};
+use super::{kv, mutex, register, set};
+use crate::model::cause::{Case, Diagnosed, ProvenCause};
+use crate::model::objects::cas_register::{CasRegister, RegisterOperation};
+use crate::model::objects::grow_only_set::GrowOnlySet;
+use crate::model::objects::kv::Kv;
+use crate::model::objects::multi_register::MicroOperation::{self, Read, Write};
+use crate::model::objects::multi_register::{MultiRegister, last_written_value};
+use crate::model::objects::mutex::Mutex;
+use crate::model::{Call, Specification};
 
 impl Diagnosed for CasRegister {
     fn proven_cause(&self, case: &Case<'_, Self::Operation>) -> Option<ProvenCause> {

@@ -3,8 +3,8 @@
 
 use std::fmt::Write;
 
-use super::OperationRecord;
-use crate::history::{OpId, Outcome};
+use crate::history::operation::{OpId, Outcome};
+use crate::model::record::OperationRecord;
 
 /// Maximum width of an explanation's diagram, in columns. Wider diagrams are printed as a list.
 const MAX_DIAGRAM_WIDTH: usize = 120;

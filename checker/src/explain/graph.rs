@@ -18,11 +18,13 @@ use rustc_hash::FxHashMap;
 use serde::{Deserialize, Serialize};
 
 use super::sentence::describe_action;
-use super::{Explanation, OperationRecord, Role, state_after};
-use crate::history::{History, OpId, Outcome};
-use crate::model::{
-    Call, InternedObject, InternedSpecification, Model, ModelError, Part, Specification, Visitor,
-};
+use super::{Explanation, state_after};
+use crate::history::operation::{History, OpId, Outcome};
+use crate::model::built_in::Model;
+use crate::model::cause::Role;
+use crate::model::interned::{InternedObject, InternedSpecification};
+use crate::model::record::OperationRecord;
+use crate::model::{Call, ModelError, Part, Specification, Visitor};
 
 /// The reason why one operation (the source) precedes another (the target).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]

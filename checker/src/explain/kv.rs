@@ -2,10 +2,11 @@
 //! earlier appends and with the results of other gets, provided that no put could have intervened.
 
 use super::register;
-use crate::history::{NEVER, OpId, ValueId};
+use crate::history::operation::{NEVER, OpId};
+use crate::history::value::intern::ValueId;
+use crate::model::Call;
 use crate::model::cause::{Case, Cause, ProvenCause, Role};
-use crate::model::{Call, Content, KeyOperation};
-
+use crate::model::objects::kv::{Content, KeyOperation};
 use KeyOperation::{Append, Get};
 
 type Op = Call<KeyOperation>;

@@ -4,8 +4,9 @@
 use rustc_hash::FxHashMap;
 use serde::{Deserialize, Serialize};
 
-use crate::history::{NEVER, OpId};
-use crate::model::{Call, InternedObject, InternedSpecification, Specification};
+use crate::history::operation::{NEVER, OpId};
+use crate::model::interned::{InternedObject, InternedSpecification};
+use crate::model::{Call, Specification};
 
 /// Maximum number of operations for which an explanation shows the longest valid order. A longer
 /// order would be too hard to follow.
@@ -19,7 +20,6 @@ const MAX_SLOW_MEMO_ENTRIES: usize = 500;
 /// One step of the longest valid order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "OrderStep"))]
-#[doc(hidden)]
 pub struct Step {
     /// The operation that takes effect, or `None` for the starting state.
     pub operation: Option<OpId>,
@@ -32,7 +32,6 @@ pub struct Step {
 /// An operation that real-time order allows next, but that was not chosen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[doc(hidden)]
 pub struct Alternative {
     /// ID of the operation.
     pub operation: OpId,
@@ -184,7 +183,9 @@ mod tests {
 
     use super::*;
     use crate::engines::brute;
-    use crate::model::{Model, Part, Visitor};
+    use crate::history::operation::{self, NEVER, OpId};
+    use crate::model::built_in::Model;
+    use crate::model::{Part, Visitor};
     use crate::support::{WORKLOADS, history};
     use crate::thorough::cases;
 
@@ -284,7 +285,7 @@ mod tests {
             Some([&state[..], &[*element]].concat())
         }
 
-        fn describe(&self, _: &crate::History, state: &Vec<u32>) -> String {
+        fn describe(&self, _: &operation::History, state: &Vec<u32>) -> String {
             format!("{state:?}")
         }
     }

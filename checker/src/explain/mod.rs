@@ -6,36 +6,33 @@
 //! running out of time here never affects the verdict.
 
 mod diagnosis;
-#[doc(hidden)]
 pub mod diagram;
-mod graph;
+pub mod graph;
 mod kv;
-mod longest_order;
+pub mod longest_order;
 mod minimise;
 mod mutex;
 mod register;
 mod sentence;
 mod set;
 mod states;
-#[doc(hidden)]
 pub mod valid_order;
 
 use rustc_hash::{FxHashMap, FxHashSet};
 use serde::{Deserialize, Serialize};
 
 use crate::common::{sort, text};
-use crate::engines::{Budget, Limit};
-use crate::history::{History, NEVER, OpId, Place, Value, key_name};
+use crate::explain::minimise::strategy::Violation;
+use crate::history::key_name;
+use crate::history::operation::{History, NEVER, OpId, Place};
+use crate::history::value::Value;
+use crate::model::budget::{Budget, Limit};
+use crate::model::cause::{Case, Cause, Evidence, ProvenCause};
 use crate::model::objects::kv::found_nothing;
 use crate::model::objects::kv::results::meaning_of;
+use crate::model::record::{OperationRecord, abbreviate_value};
 use crate::model::{Call, Part, Specification};
-
-pub use crate::model::cause::{Case, Cause, Evidence, ProvenCause, Role};
-pub use crate::model::record::OperationRecord;
-pub use graph::{ConflictGraph, Node, Relation, precedence};
-pub use longest_order::{Alternative, Step};
-
-use crate::model::record::abbreviate_value;
+use longest_order::Step;
 use minimise::MinimisedHistory;
 use sentence::Caveats;
 
@@ -96,7 +93,6 @@ pub struct Explanation {
 /// The starting point of a counterexample that omits the beginning of the history.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[doc(hidden)]
 pub struct Start {
     /// The object's state at the start of the counterexample, which is known for certain.
     pub state: String,
@@ -159,8 +155,7 @@ pub(crate) fn explain<S: Specification>(
     let case = Case { calls: &calls, all, failed, stuck, whole: true };
     let finding = part.specification.diagnose(&case);
     let specification = &part.specification;
-    let violation =
-        minimise::Violation { specification, stuck, cause: finding.as_ref(), limit, memory };
+    let violation = Violation { specification, stuck, cause: finding.as_ref(), limit, memory };
     let shortage = violation.count(&calls);
     let narrowed = violation.narrow(&calls);
     let omits_order = limit == Limit::Steps(0) && specification.has_slow_steps()

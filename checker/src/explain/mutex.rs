@@ -1,8 +1,9 @@
 //! Diagnoses violations of a mutex.
 
-use crate::history::NEVER;
+use crate::history::operation::NEVER;
+use crate::model::Call;
 use crate::model::cause::{Case, Cause, ProvenCause, Role};
-use crate::model::{Call, MutexOperation};
+use crate::model::objects::mutex::MutexOperation;
 
 /// Maximum number of operations that may be listed as the proof of a violation's cause.
 const MAX_OPS_IN_PROOF: usize = 6;

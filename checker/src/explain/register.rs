@@ -3,10 +3,11 @@
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use crate::history::{NEVER, OpId, ValueId};
+use crate::history::operation::{NEVER, OpId};
+use crate::history::value::intern::ValueId;
+use crate::model::Call;
 use crate::model::cause::{Case, Cause, ProvenCause, Role};
-use crate::model::{Call, RegisterOperation};
-
+use crate::model::objects::cas_register::RegisterOperation;
 use RegisterOperation::{Cas, CasMismatch, Read, ReadUnknown, Write};
 
 type Op = Call<RegisterOperation>;

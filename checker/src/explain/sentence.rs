@@ -1,11 +1,12 @@
 //! Describes a violation in prose.
 
-use super::{Cause, Evidence, Explanation, OperationRecord, Role};
+use super::Explanation;
 use crate::common::text::{SHOWN_MAX, difference_of_elements};
-use crate::history::{History, OpId, Outcome};
+use crate::history::operation::{History, OpId, Outcome};
+use crate::model::cause::{Cause, Evidence, Role};
 use crate::model::objects::kv::results::{MEANING_PREFIX, is_update};
 use crate::model::problem::Shortage;
-use crate::model::record::abbreviate_value;
+use crate::model::record::{OperationRecord, abbreviate_value};
 
 /// The limitations of an explanation that its sentence must mention.
 #[derive(Clone, Copy, Debug)]
@@ -84,7 +85,6 @@ pub(super) fn brief(explanation: &Explanation) -> String {
 
 impl Explanation {
     /// Returns [`Self::brief`] as a sentence, followed by a valid result.
-    #[doc(hidden)]
     pub fn headline(&self) -> String {
         let expected = SentenceBuilder { explanation: self }.describe_expected_results(true);
         format!("{}.{expected}", self.brief())

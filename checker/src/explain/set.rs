@@ -2,10 +2,10 @@
 
 use rustc_hash::FxHashSet;
 
-use crate::history::ValueId;
+use crate::history::value::intern::ValueId;
+use crate::model::Call;
 use crate::model::cause::{Case, Cause, ProvenCause, Role};
-use crate::model::{Call, GrowOnlySetOperation};
-
+use crate::model::objects::grow_only_set::GrowOnlySetOperation;
 use GrowOnlySetOperation::{Add, Read};
 
 type Op = Call<GrowOnlySetOperation>;

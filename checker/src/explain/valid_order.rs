@@ -6,9 +6,14 @@ use std::ops::Range;
 use rustc_hash::FxHashSet;
 
 use super::history_prefix;
-use crate::engines::{Budget, Limit, Options, Outcome, Problem, Witness, decide_object};
-use crate::history::{History, NEVER, OpId};
-use crate::model::{Call, Model, Part, Specification, Visitor};
+use crate::engines::decide_object;
+use crate::engines::options::Options;
+use crate::engines::witness::Witness;
+use crate::history::operation::{History, NEVER, OpId};
+use crate::model::budget::{Budget, Limit};
+use crate::model::built_in::Model;
+use crate::model::problem::{Outcome, Problem};
+use crate::model::{Call, Part, Specification, Visitor};
 
 /// Maximum size of all states that are copied or formatted, in bytes. Later steps have no state.
 const MAX_STATE_BYTES: usize = 16 << 20;

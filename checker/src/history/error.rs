@@ -12,7 +12,6 @@ use crate::common::text::truncate_after;
 
 /// A position in a file. Line and column are 1-based.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct Position {
     /// Line number.
     pub line: u32,

@@ -70,7 +70,7 @@ impl EventType {
     }
 
     /// Parses a lower-case type name.
-    pub fn from_word(word: &str) -> Option<Self> {
+    pub(crate) fn from_word(word: &str) -> Option<Self> {
         let all = [EventType::Invoke, EventType::Ok, EventType::Fail, EventType::Info];
         all.into_iter().find(|kind| kind.as_str() == word)
     }

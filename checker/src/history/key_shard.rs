@@ -12,7 +12,6 @@ use super::value::intern::ValueId;
 
 /// One of several disjoint subsets (shards) of a history's keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct Share {
     /// Index of this shard, starting at 0.
     pub index: u32,

@@ -16,17 +16,17 @@ use std::sync::Arc;
 use rustc_hash::FxHashMap;
 use serde::{Deserialize, Serialize};
 
+use super::event::Event;
 use super::event_columns::{EventLineNumbers, EventTimestamps, RealTimeOrder};
 use super::formats::unused_fields::UnusedFields;
 use super::loading::batch::InternTables;
 use super::pairing::{HistoryBuilder, HistoryError};
 use super::records::reading::Reading;
+use super::value::Value;
 use super::value::intern::{ValueId, ValueTable};
-use super::{Event, Value};
 
 /// Sentinel for the completion position of an indeterminate (`info`) operation, which may take
 /// effect at any later time.
-#[doc(hidden)]
 pub const NEVER: u32 = u32::MAX;
 
 /// Name (`f`) of the marker event that ends the workload and starts the final reads.
@@ -56,7 +56,6 @@ pub enum Outcome {
 /// Location of an event: its line in the file, and its position in the history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[doc(hidden)]
 pub struct Place {
     /// 1-based line in the file, 0 if there is no file.
     pub line: u32,
@@ -107,7 +106,7 @@ pub struct History {
     pub(crate) clients: FxHashMap<u64, Arc<str>>,
     /// The first process of each named client, by the numbers of all its processes.
     first_processes: FxHashMap<u64, u64>,
-    /// Whether `ranks` leaves out the order of some [`Tie`](super::Tie), and no check has chosen one.
+    /// Whether `ranks` leaves out the order of some [`Tie`](super::ties::Tie), and no check has chosen one.
     pub(crate) has_unordered_ties: bool,
     /// Whether the file is one line, so that each line number is the number of a record instead.
     pub(crate) numbers_records: bool,
@@ -123,7 +122,7 @@ pub struct History {
     /// If so, the process that the file names for each of this history's processes, unless it names
     /// none.
     pub(crate) recorded_processes: Option<Vec<u64>>,
-    /// Warnings about the file that no variant of [`Warning`](super::Warning) can express, as plain
+    /// Warnings about the file that no variant of [`Warning`](super::error::Warning) can express, as plain
     /// text.
     pub(crate) file_warnings: Vec<String>,
     /// Excerpt of the first line that was skipped because it is not an event. Empty if no line was
@@ -190,6 +189,7 @@ impl OperationColumns {
     }
 }
 
+#[doc(hidden)]
 impl History {
     /// Builds a history by pairing each process's invocations with their completions, in event
     /// order.
@@ -257,7 +257,7 @@ impl History {
     }
 
     /// Returns the client name of `process`, if one was recorded.
-    pub fn client_name(&self, process: u64) -> Option<&str> {
+    fn client_name(&self, process: u64) -> Option<&str> {
         self.clients.get(&process).map(|name| &**name)
     }
 
@@ -285,7 +285,7 @@ impl History {
 
     /// Returns whether only one shard of the keys was loaded, and operations on other keys were
     /// dropped.
-    pub fn is_share(&self) -> bool {
+    pub(crate) fn is_share(&self) -> bool {
         self.is_share
     }
 
@@ -383,7 +383,7 @@ impl<'a> Operation<'a> {
     }
 
     /// Returns the client's name, if one was recorded.
-    pub fn client_name(self) -> Option<&'a str> {
+    pub(crate) fn client_name(self) -> Option<&'a str> {
         self.history.client_name(self.process())
     }
 

@@ -587,7 +587,7 @@ mod tests {
 
     use super::super::event::{Event, Process};
     use super::*;
-    use crate::history::Value;
+    use crate::history::value::Value;
 
     /// Builds a history from `(process, invocation time, completion time)` tuples.
     fn history_from_intervals(operations: &[(u64, u64, u64)]) -> History {

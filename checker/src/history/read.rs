@@ -104,7 +104,7 @@ impl ReadOptions {
 ///
 /// # Errors
 ///
-/// [`LoadError::Read`] as for [`read_file_with`], and [`LoadError::History`] as for
+/// [`LoadError::Read`] as for `read_file_with`, and [`LoadError::History`] as for
 /// [`History::from_events`].
 pub fn load_file(path: &Path, options: ReadOptions) -> Result<Loaded, LoadError> {
     let name = path.display().to_string();
@@ -125,7 +125,6 @@ pub(crate) fn load_for_typed_model(path: &Path) -> Result<Loaded, LoadError> {
 /// # Errors
 ///
 /// See [`load_file`].
-#[doc(hidden)]
 pub fn load_reader(
     mut stream: impl Read + Send,
     name: &str,
@@ -139,7 +138,6 @@ pub fn load_reader(
 /// # Errors
 ///
 /// See [`load_file`].
-#[doc(hidden)]
 pub fn load_mapped(
     mut stream: impl Read + Send,
     name: &str,
@@ -177,7 +175,6 @@ pub(crate) fn load_interpreted(
 /// Result of streaming a history file's events with [`visit_file`]: the file's format and any
 /// warnings.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct Visited {
     /// The format of the file.
     pub format: Format,
@@ -187,13 +184,12 @@ pub struct Visited {
 
 /// Reads a file and passes its events to `take` in order, in batches, until `take` fails.
 ///
-/// The events are the same as those of [`read_file_with`], but they are not all held in memory. The
+/// The events are the same as those of `read_file_with`, but they are not all held in memory. The
 /// file is read twice, so that `take` is never called for a file that cannot be read to its end.
 ///
 /// # Errors
 ///
-/// The errors of [`read_file_with`], and any error from `take`.
-#[doc(hidden)]
+/// The errors of `read_file_with`, and any error from `take`.
 pub fn visit_file<E: From<ReadError> + Send>(
     path: &Path,
     options: ReadOptions,
@@ -239,8 +235,7 @@ fn visit_events(
 ///
 /// # Errors
 ///
-/// The errors of [`read_file_with`].
-#[doc(hidden)]
+/// The errors of `read_file_with`.
 pub fn describe_reading(path: &Path, options: ReadOptions) -> Result<Vec<String>, ReadError> {
     let name = path.display().to_string();
     let file = &mut open_history_file(path, &name)?;
@@ -268,8 +263,7 @@ pub fn read_file(path: &Path) -> Result<Recording, ReadError> {
 ///
 /// The errors of [`read_file`], and an error if `options.keyed` is `Some(true)` but the values have
 /// no keys.
-#[doc(hidden)]
-pub fn read_file_with(path: &Path, options: ReadOptions) -> Result<Recording, ReadError> {
+fn read_file_with(path: &Path, options: ReadOptions) -> Result<Recording, ReadError> {
     let name = path.display().to_string();
     read_recording(&mut open_history_file(path, &name)?, &name, options)
 }
@@ -292,8 +286,7 @@ pub fn read_bytes(
 ///
 /// # Errors
 ///
-/// See [`read_file_with`].
-#[doc(hidden)]
+/// See `read_file_with`.
 pub fn read_bytes_with(
     bytes: &[u8],
     name: &str,
@@ -355,7 +348,6 @@ pub(crate) fn read_part(
 ///
 /// # Errors
 /// Fails if the bytes are not a history, or any part of them would be skipped.
-#[doc(hidden)]
 pub fn read_timed_events(bytes: &[u8], name: &str) -> Result<(Vec<Event>, i128), String> {
     let read = read_into_sink(
         &mut &*bytes,

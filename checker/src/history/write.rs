@@ -4,7 +4,8 @@ use std::io::{self, Write};
 
 use super::event::Event;
 use super::formats::detect::Format;
-use super::formats::{edn_writer, jsonl, rash};
+use super::formats::{edn_writer, jsonl};
+use crate::history::formats::rash::writer;
 
 impl Format {
     /// The formats that histories can be written in. The other formats cannot store times and keys,
@@ -23,7 +24,7 @@ enum FormatWriter<W> {
     Jsonl(W),
     Json { out: W, is_empty: bool },
     Edn(W),
-    Rash(Box<rash::Writer<W>>),
+    Rash(Box<writer::Writer<W>>),
 }
 
 impl<W: Write> Writer<W> {
@@ -38,7 +39,7 @@ impl<W: Write> Writer<W> {
             Format::Jsonl => FormatWriter::Jsonl(out),
             Format::Json => FormatWriter::Json { out, is_empty: true },
             Format::Edn => FormatWriter::Edn(out),
-            Format::Rash => FormatWriter::Rash(Box::new(rash::Writer::new(out)?)),
+            Format::Rash => FormatWriter::Rash(Box::new(writer::Writer::new(out)?)),
             Format::PorcupineKv
             | Format::PorcupineEtcd
             | Format::JepsenLog

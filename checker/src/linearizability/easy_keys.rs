@@ -3,16 +3,18 @@
 
 use crate::common::stopwatch::Stopwatch;
 use crate::common::threads;
-use crate::engines::{Budget, Engine, Outcome, Problem, witness};
-use crate::history::{History, OpId};
-use crate::model::objects::kv::{RecordedOperation, decode_key};
-use crate::model::{CallsOfKey, Kv, Part, Specification};
+use crate::engines::witness;
+use crate::history::operation::{History, OpId};
+use crate::model::budget::Budget;
+use crate::model::objects::kv::{Kv, RecordedOperation, decode_key};
+use crate::model::problem::{Engine, Outcome, Problem};
+use crate::model::{CallsOfKey, Part, Specification};
 use crate::verifier::{Accepted, CertificateError};
 
 /// The objects that are already proved linearizable.
 #[derive(Default)]
 pub(super) struct Proved {
-    /// The order of each, with its [linearization points](super::Witness::points).
+    /// The order of each, with its [linearization points](crate::engines::witness::Witness::points).
     pub(super) orders: Vec<Vec<(OpId, u32)>>,
     pub(super) accepted: Option<Accepted>,
 }

@@ -6,11 +6,19 @@
 
 use std::collections::BTreeMap;
 
-use super::{Budget, Checked, Engine, Examined, Options, Verdict, Witness};
+use super::Checked;
+use super::verdict::{Examined, Verdict};
 use crate::common::stopwatch::Stopwatch;
-use crate::engines::zones::{ColumnarOperations, linearize_from_columns};
-use crate::history::{History, OpId};
-use crate::model::{CasRegister, Model, RegisterDecoder, Specification};
+use crate::engines::options::Options;
+use crate::engines::witness::Witness;
+use crate::engines::zones::operation_source::ColumnarOperations;
+use crate::engines::zones::register::linearize_from_columns;
+use crate::history::operation::{History, OpId};
+use crate::model::Specification;
+use crate::model::budget::Budget;
+use crate::model::built_in::Model;
+use crate::model::objects::cas_register::{CasRegister, RegisterDecoder};
+use crate::model::problem::Engine;
 use crate::verifier::{CertificateError, verify_history};
 
 /// Tries to prove `history` linearizable as a single register with unique values. Returns `None` if

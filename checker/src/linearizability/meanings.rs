@@ -1,8 +1,8 @@
 //! Checks a key-value history with each meaning that the results of its updates may have.
 
-use super::Verdict;
-use crate::history::{History, Meaning};
-use crate::model::Model;
+use super::verdict::Verdict;
+use crate::history::operation::{History, Meaning};
+use crate::model::built_in::Model;
 use crate::model::objects::kv::results::{Candidates, possible_meanings};
 
 /// The check that decides, of those with different meanings.
@@ -87,8 +87,10 @@ mod tests {
     use std::cell::Cell;
 
     use super::*;
-    use crate::history::read_bytes;
-    use crate::linearizability::{Options, check};
+    use crate::engines::options::Options;
+    use crate::history::operation::History;
+    use crate::history::read::read_bytes;
+    use crate::linearizability::check;
 
     #[test]
     fn one_undecided_meaning_prevents_a_violation() {

@@ -9,28 +9,26 @@
 mod easy_keys;
 mod fast_path;
 pub(crate) mod meanings;
-mod verdict;
+pub mod verdict;
 
 use std::collections::BTreeMap;
 
 use crate::common::stopwatch::Stopwatch;
 use crate::common::threads;
-use crate::engines::{
-    Budget, Decision, Outcome, combined_objects, decide_object, scheduling, witness,
-};
+use crate::engines::options::Options;
+use crate::engines::witness::{self, Witness};
+use crate::engines::{Decision, combined_objects, decide_object, scheduling};
 use crate::explain::{ViolatedObject, explain};
-use crate::history::{History, Value};
+use crate::history::operation::History;
+use crate::history::value::Value;
+use crate::model::budget::Budget;
+use crate::model::built_in::Model;
 use crate::model::objects::kv;
-use crate::model::{Model, ModelError, Part, Specification, Visitor};
-use crate::verifier::Accepted;
+use crate::model::problem::{Engine, Outcome};
+use crate::model::{ModelError, Part, Specification, Visitor};
+use crate::verifier::{Accepted, CertificateError};
 use easy_keys::Proved;
-
-pub use crate::engines::witness::certify;
-pub use crate::engines::{Options, Witness, brute};
-pub use crate::model::budget::{Limit, Resource};
-pub use crate::model::problem::{Engine, UnknownEngine};
-pub use crate::verifier::CertificateError;
-pub use verdict::{Bound, Examined, Verdict};
+use verdict::{Bound, Examined, Verdict};
 
 /// Checks whether a history is linearizable. The verdict does not depend on the number of threads,
 /// except that a limit may be hit at a different point. Before a history is called valid, a verifier
@@ -48,7 +46,6 @@ pub fn check(history: &History, model: &Model, options: &Options) -> Result<Verd
 /// # Errors
 ///
 /// [`ModelError`] if the model cannot decode the history.
-#[doc(hidden)]
 pub fn examine(
     history: &History,
     model: &Model,

@@ -5,10 +5,11 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Engine, Resource, Witness};
-use crate::engines::Outcome;
+use crate::engines::witness::Witness;
 use crate::explain::Explanation;
-use crate::history::{History, Place};
+use crate::history::operation::{History, Place};
+use crate::model::budget::Resource;
+use crate::model::problem::{Engine, Outcome};
 use crate::model::{Part, Specification};
 
 /// The result of a linearizability check.
@@ -29,7 +30,6 @@ pub enum Verdict {
 
 /// A verdict, with statistics about the check.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct Examined {
     /// The verdict.
     pub verdict: Verdict,

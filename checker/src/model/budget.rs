@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 
-use super::Engine;
+use super::problem::Engine;
 
 /// Number of search steps between checks of the deadline and the step limit.
 const STEPS_PER_BUDGET_CHECK: u32 = 1024;

@@ -3,8 +3,8 @@
 use std::fmt;
 use std::str::FromStr;
 
-use super::Priority;
-use crate::history::Value;
+use super::objects::priority_queue::Priority;
+use crate::history::value::Value;
 
 /// Interpretation of a read that returned `nil`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -7,7 +7,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::history::OpId;
+use crate::history::operation::OpId;
 use crate::model::{Call, Specification};
 
 /// The kind of a linearizability violation.
@@ -68,7 +68,6 @@ impl fmt::Display for Cause {
 
 /// The operations from which a model tries to diagnose the cause of a linearizability violation.
 #[derive(Debug)]
-#[doc(hidden)]
 pub struct Case<'a, O> {
     /// Operations invoked before the non-linearizable operation `stuck` completed, in invocation
     /// order. Those still pending at that point are treated as indeterminate.
@@ -124,7 +123,7 @@ pub enum Role {
 
 impl Role {
     /// Returns the name used in JSON, such as `unplaced`, `made` or `newer`.
-    pub fn as_str(self) -> &'static str {
+    pub(crate) fn as_str(self) -> &'static str {
         match self {
             Role::Unplaced => "unplaced",
             Role::Made => "made",
@@ -153,7 +152,6 @@ pub struct Evidence {
 
 /// A cause of a violation, with its proof.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct ProvenCause {
     /// The kind of violation.
     pub cause: Cause,

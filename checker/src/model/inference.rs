@@ -4,10 +4,12 @@
 //! write and a read of scalar values, and a counter needs a read of an integer. This module also
 //! detects histories in which no result depends on the state, and which therefore test nothing.
 
+use super::built_in::{Model, NilRead};
 use super::objects::counter::returns_sum;
 use super::objects::kv::found_nothing;
-use super::{Model, NilRead};
-use crate::history::{History, Operation, Outcome, Value, ValueId};
+use crate::history::operation::{History, Operation, Outcome};
+use crate::history::value::Value;
+use crate::history::value::intern::ValueId;
 
 /// Bit set of value types, such as integer or list, that occur as an operation's arguments or
 /// results.
@@ -246,7 +248,7 @@ impl Model {
 
     /// Returns the names of the models that support all functions in `history`, regardless of
     /// values.
-    pub fn candidates(history: &History) -> Vec<&'static str> {
+    pub(crate) fn candidates(history: &History) -> Vec<&'static str> {
         let fits =
             |model: &&str| history.functions().all(|f| supported_functions(model).contains(&f));
         Model::NAMES.into_iter().filter(fits).collect()
@@ -254,7 +256,7 @@ impl Model {
 
     /// Returns whether some successful operation observed the state. If none did, the history is
     /// trivially linearizable and tests nothing.
-    pub fn is_tested_by(&self, history: &History) -> bool {
+    pub(crate) fn is_tested_by(&self, history: &History) -> bool {
         let is_ok = |operation: &Operation<'_>| operation.outcome() == Outcome::Ok;
         history.operations().filter(is_ok).any(|operation| self.observes_state(history, operation))
     }
@@ -304,7 +306,8 @@ impl Model {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::read_bytes;
+    use crate::history::operation::History;
+    use crate::history::read::read_bytes;
 
     /// Builds a sequential history from `[function, argument, result]` triples.
     fn sequential_history(operations: &[[&str; 3]]) -> History {

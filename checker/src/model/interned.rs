@@ -10,7 +10,7 @@ use indexmap::IndexSet;
 use rustc_hash::FxBuildHasher;
 
 use super::{Call, Specification};
-use crate::history::History;
+use crate::history::operation::History;
 
 /// One object with interned states and operations: equal ones have equal IDs. The methods are those
 /// of [`Specification`].
@@ -149,7 +149,7 @@ impl<'a, S: Specification> InternedObject<'a> for InternedSpecification<'a, S> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::OpId;
+    use crate::history::operation::{History, OpId};
 
     /// A sum that may not exceed 3.
     #[derive(Debug)]

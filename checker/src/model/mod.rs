@@ -3,23 +3,23 @@
 //! A [`Specification`] consists of an initial state and a step function. The operations of a
 //! history are decoded once into small typed operations, which are all that the engines see. An
 //! unknown operation or a malformed value is an error that names the line. [`Model`] lists the
-//! built-in specifications, and [`SequentialModel`] lets users define their own with Rust types.
+//! built-in specifications, and [`SequentialModel`](sequential::SequentialModel) lets users define their own with Rust types.
 //!
 //! Linearizability is local (Herlihy & Wing, TOPLAS 1990, theorem 1): a history is linearizable if
 //! and only if the sub-history of each object is. Operations are therefore split by key into
 //! [`Part`]s, which are checked independently.
 
-pub(crate) mod budget;
-mod built_in;
-pub(crate) mod cause;
+pub mod budget;
+pub mod built_in;
+pub mod cause;
 pub(crate) mod etcd;
-mod inference;
-mod interned;
+pub(crate) mod inference;
+pub(crate) mod interned;
 pub(crate) mod objects;
-pub(crate) mod problem;
+pub mod problem;
 pub(crate) mod record;
-mod sequential;
-mod user_model_adapter;
+pub(crate) mod sequential;
+pub(crate) mod user_model_adapter;
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
@@ -29,33 +29,17 @@ use indexmap::IndexMap;
 use rustc_hash::{FxBuildHasher, FxHashMap};
 
 use crate::common::vocabulary::{COLLECTIONS, collection_operations};
-use crate::history::{History, OpId, Operation, Outcome, Place, Value, ValueId};
+use crate::history::operation::{History, OpId, Operation, Outcome, Place};
+use crate::history::value::Value;
+use crate::history::value::intern::ValueId;
 use budget::Budget;
+use built_in::Model;
 use cause::{Case, ProvenCause};
+use objects::cas_register::CasRegister;
+use objects::queue::Fifo;
+use objects::stack::Lifo;
 use problem::{Algorithms, Engine, Problem};
 use record::OperationRecord;
-
-#[cfg(feature = "program")]
-pub use crate::program::model::ModelProgram;
-pub use built_in::{Model, NilRead, ParseModelError};
-pub(crate) use inference::FunctionUsage;
-pub(crate) use interned::{InternedObject, InternedSpecification};
-pub(crate) use objects::cas_register::RegisterDecoder;
-pub use objects::cas_register::{CasRegister, RegisterOperation};
-pub use objects::container::{Container, ContainerOperation, Discipline};
-pub use objects::counter::{Counter, CounterOperation, ReturnedSum, Sum};
-pub use objects::fencing_token::{Acquired, FencingToken};
-pub use objects::grow_only_set::{GrowOnlySet, GrowOnlySetOperation};
-pub use objects::kv::{Content, KeyOperation, Kv};
-pub use objects::multi_register::{MicroOperation, MultiRegister};
-pub use objects::mutex::{Mutex, MutexOperation};
-pub use objects::owner_lock::{OwnerLock, OwnerLockOperation};
-pub use objects::priority_queue::Priority;
-pub use objects::queue::Fifo;
-pub use objects::set::{Set, SetOperation};
-pub use objects::stack::Lifo;
-pub use sequential::SequentialModel;
-pub(crate) use user_model_adapter::{Machine, OpWithResult};
 
 /// A sequential specification of an object.
 ///
@@ -77,7 +61,6 @@ pub trait Specification: Debug + Send + Sync + Sized {
     /// Returns a function that applies operations one after another, beginning in `start`, and
     /// returns whether each is legal. An illegal one has no effect. It must agree with
     /// [`step`](Self::step), and is worth overriding if that copies a large state.
-    #[doc(hidden)]
     fn replayer(&self, start: &Self::State) -> impl FnMut(&Self::Operation) -> bool {
         let mut state = start.clone();
         move |operation| self.step(&state, operation).map(|next| state = next).is_some()
@@ -96,7 +79,6 @@ pub trait Specification: Debug + Send + Sync + Sized {
     /// Returns whether the operation is legal in every state, so that it
     /// [observes](Self::observes) nothing. A model with [inseparable](Self::inseparable) operations
     /// must return `false`.
-    #[doc(hidden)]
     fn is_unconditional(&self, _operation: &Self::Operation) -> bool {
         false
     }
@@ -129,7 +111,6 @@ pub trait Specification: Debug + Send + Sync + Sized {
     }
 
     /// Returns whether a step is so slow that explanations should avoid exhaustive searches.
-    #[doc(hidden)]
     fn has_slow_steps(&self) -> bool {
         false
     }
@@ -168,7 +149,6 @@ pub trait Specification: Debug + Send + Sync + Sized {
 
     /// Returns the index of the earliest-completing operation that no order of `calls` from `start`
     /// allows, such as a read of a value that nobody wrote. It must take only linear time.
-    #[doc(hidden)]
     fn first_impossible_call(
         &self,
         _start: &Self::State,
@@ -179,14 +159,12 @@ pub trait Specification: Debug + Send + Sync + Sized {
 
     /// Returns a stronger version of [`is_past`](Self::is_past) that only has to hold for the states that
     /// `calls` can reach.
-    #[doc(hidden)]
     fn is_past_among(_calls: &[Call<Self::Operation>]) -> Option<IsPast<Self>> {
         None
     }
 
     /// Replaces `accesses` with the values that the operation accesses in `state`, for a model that
     /// reports [`places`](Self::places).
-    #[doc(hidden)]
     fn accesses(
         &self,
         _state: &Self::State,
@@ -197,19 +175,16 @@ pub trait Specification: Debug + Send + Sync + Sized {
 
     /// Returns a wildcard state: a sequence of operations that is legal from any state must be legal
     /// from this one.
-    #[doc(hidden)]
     fn any_state(&self) -> Option<Self::State> {
         None
     }
 
     /// The algorithms that this crate has for a built-in model.
-    #[doc(hidden)]
     const ALGORITHMS: Algorithms<Self> = Algorithms::NONE;
 
     /// Returns a smaller violation than `calls`, whose last completion is the violation. It must be
     /// linearizable whenever `calls` is, but its operations may be simplified, such as a read of a set
     /// without the irrelevant elements. `proof` lists operations that it should preferably consist of.
-    #[doc(hidden)]
     fn narrow(
         &self,
         calls: &[Call<Self::Operation>],
@@ -221,12 +196,10 @@ pub trait Specification: Debug + Send + Sync + Sized {
 
     /// Whether [`narrow`](Self::narrow) instead returns operations whose results are impossible even
     /// if all other operations are indeterminate. They then have no order of their own to show.
-    #[doc(hidden)]
     const NARROWS_TO_RESULTS: bool = false;
 
     /// Tries a method that pays off only once the general search has stalled. An order that it returns is
     /// replayed, and may be wrong. A violation must be certain, but need not be the earliest.
-    #[doc(hidden)]
     fn decide_hard_history(
         problem: &Problem<'_, Self>,
         budget: &Budget,
@@ -256,7 +229,6 @@ pub trait Specification: Debug + Send + Sync + Sized {
 
     /// Returns whether the operation's result is the whole state, as [`describe`](Self::describe)
     /// formats it.
-    #[doc(hidden)]
     fn returns_state(&self, _operation: &Self::Operation) -> bool {
         false
     }
@@ -289,7 +261,6 @@ pub trait Specification: Debug + Send + Sync + Sized {
 }
 
 /// The values that an operation accesses. Each number identifies a value in one part of the state.
-#[doc(hidden)]
 #[derive(Debug, Default)]
 pub struct Accesses {
     /// The values that must be present before the operation.
@@ -307,7 +278,6 @@ pub(crate) type IsPast<S> =
 /// A decoded operation, with the positions of its invocation and completion in the history's
 /// real-time order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct Call<O> {
     /// Id of the operation in the history.
     pub id: OpId,
@@ -316,7 +286,7 @@ pub struct Call<O> {
     /// Position of the invocation in the history's real-time order.
     pub call: u32,
     /// Position of the completion in the history's real-time order, or
-    /// [`NEVER`](crate::history::NEVER) if the operation is indeterminate.
+    /// [`NEVER`](crate::history::operation::NEVER) if the operation is indeterminate.
     pub ret: u32,
 }
 
@@ -329,7 +299,6 @@ impl<O> Call<O> {
 
 /// The sub-history of one object, with its specification.
 #[derive(Clone, Debug)]
-#[doc(hidden)]
 pub struct Part<S: Specification> {
     /// Key of the object, or `None` if the history has only one.
     pub key: Option<Value>,
@@ -374,7 +343,6 @@ pub enum ModelError {
     },
     /// The verifier rejected the order that the search found. This is a bug in the checker.
     #[error(transparent)]
-    #[doc(hidden)]
     Rejected(Box<crate::verifier::CertificateError>),
     /// An external model program failed.
     #[cfg(feature = "program")]
@@ -384,7 +352,6 @@ pub enum ModelError {
 
 /// Callback that receives the per-key sub-histories of a history. It is a trait because it must be
 /// generic over the model's specification type.
-#[doc(hidden)]
 pub trait Visitor {
     /// The result of the visit.
     type Output;
@@ -560,8 +527,7 @@ fn unknown_function_error(operation: Operation<'_>, model: &'static str) -> Mode
 }
 
 /// Returns all function names that some model or collection supports.
-#[doc(hidden)]
-pub fn known_functions() -> BTreeSet<&'static str> {
+pub(crate) fn known_functions() -> BTreeSet<&'static str> {
     let models = Model::NAMES.into_iter().flat_map(inference::supported_functions);
     let collections = COLLECTIONS.into_iter().flat_map(collection_operations);
     models.chain(collections).copied().collect()

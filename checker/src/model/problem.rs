@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use super::budget::{Budget, Resource};
 use super::{Call, Specification};
-use crate::history::{OpId, ValueId};
+use crate::history::operation::OpId;
+use crate::history::value::intern::ValueId;
 
 /// An algorithm for checking the linearizability of one object. The general engine supports every
 /// history. The others have preconditions, and leave histories that do not meet them to another
@@ -51,7 +52,6 @@ impl fmt::Display for Engine {
 /// The error returned when parsing an unknown engine name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("unknown engine `{0}`; expected zones, elements, lazy or general")]
-#[doc(hidden)]
 pub struct UnknownEngine(String);
 
 impl FromStr for Engine {

@@ -4,12 +4,11 @@
 use serde::{Deserialize, Serialize};
 
 use crate::common::text::SHOWN_MAX;
-use crate::history::{OpId, Operation, Outcome, Place};
+use crate::history::operation::{OpId, Operation, Outcome, Place};
 
 /// An operation in displayable form.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[doc(hidden)]
 pub struct OperationRecord {
     /// ID of the operation.
     pub id: OpId,

@@ -15,8 +15,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use indexmap::IndexSet;
 use rustc_hash::{FxBuildHasher, FxHashMap};
 
-use super::{SequentialModel, Specification};
-use crate::history::History;
+use super::Specification;
+use super::sequential::SequentialModel;
+use crate::history::operation::History;
 use crate::model::record::OperationRecord;
 use crate::recorder::debug_text::WrittenStrings;
 

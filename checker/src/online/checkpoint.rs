@@ -19,8 +19,9 @@ use std::sync::Arc;
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::OnlineError;
-use crate::history::{Event, EventType, Process, Value};
-use crate::model::{Model, NilRead};
+use crate::history::event::{Event, EventType, Process};
+use crate::history::value::Value;
+use crate::model::built_in::{Model, NilRead};
 
 /// A successful or indeterminate register operation.
 #[derive(Debug)]

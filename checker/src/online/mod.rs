@@ -10,7 +10,6 @@
 //! events, so memory grows with the number of keys, not the number of operations. A key gets no
 //! checkpoint if it is never idle, or if its values are not unique while an indeterminate operation
 //! is pending.
-#![doc(hidden)]
 
 mod checkpoint;
 #[cfg(test)]
@@ -23,16 +22,22 @@ use indexmap::IndexMap;
 use rustc_hash::{FxBuildHasher, FxHashMap};
 
 use crate::common::stopwatch::Stopwatch;
+use crate::engines::options::Options;
 use crate::explain::Explanation;
-use crate::history::{Event, EventType, History, HistoryError, Process, Value};
-use crate::linearizability::{Bound, Checked, Options, Verdict, WholeOrder, examine_timed};
-use crate::model::{Model, ModelError};
+use crate::history::event::{Event, EventType, Process};
+use crate::history::operation::History;
+use crate::history::pairing::HistoryError;
+use crate::history::value::Value;
+use crate::linearizability::verdict::{Bound, Verdict};
+use crate::linearizability::{Checked, WholeOrder, examine_timed};
+use crate::model::ModelError;
+use crate::model::built_in::Model;
 use crate::verifier::Accepted;
 use checkpoint::Checkpoint;
 
 /// Incremental linearizability checker for register histories.
 #[derive(Debug)]
-pub struct Online {
+pub(crate) struct Online {
     model: Model,
     options: Options,
     objects: IndexMap<Option<Value>, KeyHistory, FxBuildHasher>,
@@ -70,7 +75,7 @@ struct KeyHistory {
 
 /// A violation found by [`Online`], described with the events that were still retained.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Violation {
+pub(crate) struct Violation {
     /// Key of the violation, or `None` if the history has only one object.
     pub key: Option<Value>,
     /// The key's retained events. If earlier events were discarded, synthetic writes of the values
@@ -111,7 +116,7 @@ const EVENTS_PER_CHECK: usize = 8_192;
 
 impl Online {
     /// Returns whether histories of `model` can be checked online.
-    pub fn supports(model: &Model) -> bool {
+    fn supports(model: &Model) -> bool {
         matches!(model, Model::Register { .. } | Model::CasRegister { .. })
     }
 
@@ -120,7 +125,7 @@ impl Online {
     /// # Errors
     ///
     /// [`OnlineError::Model`] if `model` is not a register model.
-    pub fn new(model: Model, options: Options) -> Result<Self, OnlineError> {
+    pub(crate) fn new(model: Model, options: Options) -> Result<Self, OnlineError> {
         if !Self::supports(&model) {
             return Err(OnlineError::Model(model.to_string()));
         }
@@ -143,7 +148,7 @@ impl Online {
     /// # Errors
     ///
     /// If the history is not well-formed, or the model cannot decode an operation.
-    pub fn add(&mut self, event: &Event) -> Result<Option<Violation>, OnlineError> {
+    pub(crate) fn add(&mut self, event: &Event) -> Result<Option<Violation>, OnlineError> {
         let Process::Client(process) = event.process else { return Ok(None) };
         let process_error = |what| OnlineError::Process { line: event.line, process, what };
         let index = if event.kind == EventType::Invoke {
@@ -176,7 +181,7 @@ impl Online {
     /// # Errors
     ///
     /// See [`Self::add`].
-    pub fn check(&mut self) -> Result<Option<Violation>, OnlineError> {
+    pub(crate) fn check(&mut self) -> Result<Option<Violation>, OnlineError> {
         self.check_changed_keys(false)
     }
 
@@ -185,39 +190,40 @@ impl Online {
     /// # Errors
     ///
     /// See [`Self::add`].
-    pub fn finish(&mut self) -> Result<Option<Violation>, OnlineError> {
+    pub(crate) fn finish(&mut self) -> Result<Option<Violation>, OnlineError> {
         self.check_changed_keys(true)
     }
 
     /// Returns the number of operations invoked so far.
-    pub fn operations(&self) -> u64 {
+    pub(crate) fn operations(&self) -> u64 {
         self.operations
     }
 
     /// Returns whether any operation checked so far observed the register's state. If none did, the
     /// absence of violations means nothing. See [`Model::is_tested_by`].
-    pub fn is_tested(&self) -> bool {
+    pub(crate) fn is_tested(&self) -> bool {
         self.is_tested
     }
 
     /// Returns the number of keys so far.
-    pub fn keys(&self) -> usize {
+    pub(crate) fn keys(&self) -> usize {
         self.objects.len()
     }
 
     /// Returns the number of events retained in memory.
-    pub fn retained_events(&self) -> usize {
+    #[cfg(test)]
+    pub(crate) fn retained_events(&self) -> usize {
         self.objects.values().map(|object| object.events.len()).sum()
     }
 
     /// Returns the first limit that stopped the check of a key, if any did.
-    pub fn undecided(&self) -> Option<&Bound> {
+    pub(crate) fn undecided(&self) -> Option<&Bound> {
         self.undecided.as_ref()
     }
 
     /// Describes `violation` in a sentence. If early events of its key were discarded, the sentence
     /// does not claim where the observed value came from.
-    pub fn describe(&self, violation: &Violation) -> String {
+    pub(crate) fn describe(&self, violation: &Violation) -> String {
         match self.objects.get(&violation.key).is_some_and(|object| !object.values.is_empty()) {
             true => violation.explanation.sentence_for_truncated_history(),
             false => violation.explanation.sentence().to_owned(),

@@ -4,6 +4,9 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::*;
+use crate::engines::options::Options;
+use crate::history::event::{Event, EventType, Process};
+use crate::history::operation::History;
 use crate::linearizability::check;
 use crate::thorough::cases;
 

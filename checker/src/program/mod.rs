@@ -2,10 +2,9 @@
 //!
 //! If a program exits, hangs or prints invalid output, the resulting [`ProgramError`] includes the
 //! end of its standard error.
-#![doc(hidden)]
 
 pub(crate) mod model;
-mod standard_error;
+pub mod standard_error;
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::os::unix::process::CommandExt;
@@ -16,7 +15,7 @@ use std::time::{Duration, Instant};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{Pid, Signal, kill_process_group};
 
-pub use standard_error::{LimitedLog, Log, StandardError};
+use standard_error::{Log, StandardError};
 
 /// Timeout for each response.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -39,7 +38,7 @@ impl ProgramError {
     /// Appends `request`, the request that the program was handling when it failed, to the error
     /// message.
     #[must_use]
-    pub fn while_answering(self, request: &str) -> Self {
+    pub(crate) fn while_answering(self, request: &str) -> Self {
         ProgramError(format!("{}\nthe request was: {}", self.0, truncate_for_message(request)))
     }
 }
@@ -156,7 +155,7 @@ impl Program {
 
     /// Returns an error with the program's name, the description `what`, and the end of its
     /// standard error.
-    pub fn error(&self, what: &str) -> ProgramError {
+    pub(crate) fn error(&self, what: &str) -> ProgramError {
         let tail = self.errors.tail();
         let lines: Vec<&str> = tail.lines().filter(|line| !line.trim().is_empty()).collect();
         let mut message = format!("{} {what}", self.title);

@@ -20,13 +20,18 @@ use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 use serde_json::{Value as Json, json};
 
-use crate::history::{History, OpId, Operation, Outcome, Value, exact_json};
-use crate::linearizability::{
-    CertificateError, Examined, Limit, Options, Resource, Witness, examine_parts,
-};
-use crate::model::{Call, Machine, Part, SequentialModel, group_by_key};
+use crate::engines::options::Options;
+use crate::engines::witness::Witness;
+use crate::history::operation::{History, OpId, Operation, Outcome};
+use crate::history::value::{Value, exact_json};
+use crate::linearizability::examine_parts;
+use crate::linearizability::verdict::Examined;
+use crate::model::budget::{Limit, Resource};
+use crate::model::sequential::SequentialModel;
+use crate::model::user_model_adapter::Machine;
+use crate::model::{Call, Part, group_by_key};
 use crate::program::{Program, ProgramError};
-use crate::verifier::{Accepted, verify_history};
+use crate::verifier::{Accepted, CertificateError, verify_history};
 
 /// Prefetch window: when the model program is asked about one operation, it is also asked about
 /// the concurrent ones among this many earlier and later operations, in invocation order.
@@ -63,7 +68,7 @@ impl ModelProgram {
     }
 
     /// Returns the shell command.
-    pub fn command(&self) -> &str {
+    pub(crate) fn command(&self) -> &str {
         &self.command
     }
 

@@ -5,8 +5,10 @@
 
 use rustc_hash::FxHashSet;
 
-use super::{Failure, OperationLog, RecordedOperation, Recorder, Tested, TypedHistory, lock};
-use crate::model::SequentialModel;
+use super::replay::Tested;
+use super::typed::{Failure, TypedHistory};
+use super::{OperationLog, RecordedOperation, Recorder, lock};
+use crate::model::sequential::SequentialModel;
 
 /// Summary of the keys that were already checked and discarded.
 #[derive(Default)]
@@ -134,6 +136,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::model::sequential::SequentialModel;
 
     /// Test model. An operation is a key and an optional value to write, and it returns the
     /// register's value.

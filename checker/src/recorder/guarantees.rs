@@ -6,25 +6,29 @@
 
 use std::sync::Arc;
 
-use super::typed::event;
-use super::{Recorder, TypedHistory};
-use crate::consistency::{self, Guarantee, GuaranteeResult, Question};
-use crate::engines::Budget;
-use crate::history::{Event, EventType, History, Outcome, Process, Value};
+use super::Recorder;
+use super::typed::{TypedHistory, event};
+use crate::consistency::check::{ONE_WRITE_ORDER, Question};
+use crate::consistency::guarantee::Guarantee;
+use crate::consistency::options;
+use crate::consistency::result::GuaranteeResult;
+use crate::history::event::{Event, EventType, Process};
+use crate::history::operation::{History, Outcome};
+use crate::history::value::Value;
+use crate::model::budget::Budget;
 
 /// An operation as a history file records it: the function (such as `read` or `write`), the key and
 /// the value. The value is the result if there is one, and otherwise the argument.
-#[doc(hidden)]
 pub type UntypedOp = (&'static str, Option<Value>, Value);
 
 impl<Op, Ret> TypedHistory<Op, Ret> {
-    /// Converts to an untyped [`History`] for the [built-in models](crate::Model) and the other
-    /// [guarantees](consistency).
+    /// Converts to an untyped [`History`] for the [built-in models](crate::model::built_in::Model) and the other
+    /// [guarantees](crate::consistency).
     ///
     /// `convert` is called for each operation without its result, and again with the result if
     /// there is one. If the first call returns `None`, the operation is omitted.
     pub fn to_untyped(&self, convert: impl Fn(&Op, Option<&Ret>) -> Option<UntypedOp>) -> History {
-        let mut events: Vec<Event> = Vec::with_capacity(2 * self.len());
+        let mut events: Vec<Event> = Vec::with_capacity(2 * self.operations.len());
         for (operation, (op, ret)) in self.history.operations().zip(&self.operations) {
             let process = Process::Client(operation.process());
             let mut push = |index: u32, kind, (f, key, value): UntypedOp| {
@@ -50,11 +54,11 @@ impl<Op, Ret> TypedHistory<Op, Ret> {
 
     /// Returns a message for the first guarantee that is violated, undecided or untested.
     fn first_failure(&self, guarantees: &[Guarantee], history: &History) -> Option<String> {
-        let options = consistency::Options::default();
+        let options = options::Options::default();
         let question = Question { together: guarantees, ..Question::new(guarantees, &options) };
         let answer = question.answer(history, &Budget::unlimited());
         let results = answer.rows.into_iter().map(|row| (row.promise.as_str(), row.finding));
-        let together = answer.together.map(|result| (consistency::ONE_WRITE_ORDER, result));
+        let together = answer.together.map(|result| (ONE_WRITE_ORDER, result));
         results.chain(together).find_map(|(name, result)| match result {
             GuaranteeResult::Held { tested: 0 } => {
                 Some(format!("{name} was not tested: no operation could have violated it"))

@@ -14,13 +14,12 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value as Json;
 
-use super::TypedHistory;
-use super::typed::event;
+use super::typed::{TypedHistory, event};
+use crate::history::event::{Event, EventType, Process};
 use crate::history::formats::jsonl;
-use crate::history::{
-    Event, EventType, History, LoadError, Operation, Outcome, Place, Process, Value,
-    load_for_typed_model,
-};
+use crate::history::operation::{History, Operation, Outcome, Place};
+use crate::history::read::{LoadError, load_for_typed_model};
+use crate::history::value::Value;
 
 /// The `f` field written for an operation that serialises as neither an enum variant nor a string.
 const DEFAULT_FUNCTION: &str = "op";
@@ -53,7 +52,7 @@ impl<Op: Serialize, Ret: Serialize> TypedHistory<Op, Ret> {
     ///
     /// If an operation or result cannot be serialised to JSON.
     pub fn events(&self) -> Result<Vec<Event>, serde_json::Error> {
-        let mut events: Vec<Event> = Vec::with_capacity(2 * self.len());
+        let mut events: Vec<Event> = Vec::with_capacity(2 * self.operations.len());
         for (operation, (op, ret)) in self.history.operations().zip(&self.operations) {
             let (f, input) = split_function_and_value(serde_json::to_value(op)?)?;
             let process = || Process::Client(operation.process());
@@ -82,7 +81,7 @@ impl<Op: Serialize, Ret: Serialize> TypedHistory<Op, Ret> {
     /// # Errors
     ///
     /// Any error from `out`, or from serialising to JSON.
-    pub fn write(&self, mut out: impl Write) -> io::Result<()> {
+    pub(crate) fn write(&self, mut out: impl Write) -> io::Result<()> {
         for event in self.events()? {
             jsonl::write_event(&mut out, &event)?;
         }
@@ -107,7 +106,7 @@ impl<Op: DeserializeOwned, Ret: DeserializeOwned> TypedHistory<Op, Ret> {
     /// # Errors
     ///
     /// [`TypedError::Type`] with the first line that cannot be deserialised.
-    pub fn from_history(history: History) -> Result<Self, TypedError> {
+    fn from_history(history: History) -> Result<Self, TypedError> {
         let typed = |operation: Operation<'_>| {
             let op = deserialize_operation(operation)?;
             let ret = match operation.outcome() {

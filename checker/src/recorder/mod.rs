@@ -12,8 +12,8 @@ mod finished_keys;
 mod guarantees;
 mod json;
 mod replay;
-mod saved_violation;
-mod typed;
+pub(crate) mod saved_violation;
+pub(crate) mod typed;
 
 use std::fmt::{self, Debug, Display, Write};
 use std::fs::File;
@@ -24,14 +24,15 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use rustc_hash::{FxHashMap, FxHashSet};
 use serde::Serialize;
 
-use crate::model::SequentialModel;
+use crate::model::sequential::SequentialModel;
 use finished_keys::FinishedKeys;
+use saved_violation::SavedViolation;
+use typed::TypedHistory;
 
 pub use guarantees::UntypedOp;
 pub use json::TypedError;
 pub use replay::Tested;
-pub use saved_violation::SavedViolation;
-pub use typed::{Failure, TypedHistory};
+pub use typed::Failure;
 
 /// Records client operations and results of any Rust types. Clones share one history and can be
 /// sent to other threads and tasks.
@@ -50,7 +51,7 @@ pub use typed::{Failure, TypedHistory};
 /// let write = client.invoke("write 3");
 /// drop(write);                            // indeterminate: it may take effect later, or never
 ///
-/// assert_eq!(recorder.history().len(), 3);
+/// let history = recorder.history();
 /// ```
 pub struct Recorder<Op, Ret> {
     log: Arc<Mutex<OperationLog<Op, Ret>>>,

@@ -3,10 +3,9 @@
 
 use rustc_hash::FxHashMap;
 
-use super::TypedHistory;
-use super::typed::{index, is_indeterminate};
-use crate::history::{OpId, Outcome};
-use crate::model::SequentialModel;
+use super::typed::{TypedHistory, index, is_indeterminate};
+use crate::history::operation::{OpId, Outcome};
+use crate::model::sequential::SequentialModel;
 
 /// Maximum number of past states kept per object. A result counts as a real test only if it would
 /// have been illegal in one of these states.

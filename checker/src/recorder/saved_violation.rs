@@ -10,7 +10,6 @@ use crate::explain::Explanation;
 
 /// The contents of the file.
 #[derive(Debug, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct SavedViolation {
     /// The checksum of the history's file, which shows whether that has changed.
     checksum: u64,

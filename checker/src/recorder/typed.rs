@@ -10,11 +10,18 @@ use rustc_hash::{FxBuildHasher, FxHashMap};
 
 use super::replay::{ModelReplay, Tested};
 use super::{RecordedOperation, RecordedOutcome, debug_text};
+use crate::engines::options::Options;
+use crate::engines::witness::Witness;
 use crate::explain::Explanation;
-use crate::history::{Event, EventType, History, NEVER, OpId, Outcome, Process, Value};
-use crate::linearizability::{Bound, CertificateError, Options, Verdict, Witness, examine_parts};
-use crate::model::{Call, Machine, OpWithResult, Part, SequentialModel};
-use crate::verifier::verify_history;
+use crate::history::event::{Event, EventType, Process};
+use crate::history::operation::{History, NEVER, OpId, Outcome};
+use crate::history::value::Value;
+use crate::linearizability::examine_parts;
+use crate::linearizability::verdict::{Bound, Verdict};
+use crate::model::sequential::SequentialModel;
+use crate::model::user_model_adapter::{Machine, OpWithResult};
+use crate::model::{Call, Part};
+use crate::verifier::{CertificateError, verify_history};
 
 /// A history whose operations and results are Rust values.
 #[derive(Clone, Debug)]
@@ -130,16 +137,6 @@ pub(super) fn event(
 }
 
 impl<Op, Ret> TypedHistory<Op, Ret> {
-    /// Returns the number of operations.
-    pub fn len(&self) -> usize {
-        self.operations.len()
-    }
-
-    /// Returns whether the history has no operations.
-    pub fn is_empty(&self) -> bool {
-        self.operations.is_empty()
-    }
-
     /// Checks whether the history is linearizable from the initial state `start`.
     pub fn check<M>(&self, start: &M, options: &Options) -> Verdict
     where
@@ -198,23 +195,6 @@ impl<Op, Ret> TypedHistory<Op, Ret> {
         let replay = replay.unwrap_or_else(|error| panic!("the witness is invalid: {error}"));
         let (tested, is_observed) = replay.test_statistics();
         if is_observed { Ok(tested) } else { Err(Failure::Untested(tested)) }
-    }
-
-    /// Asserts that [`check_and_verify`](Self::check_and_verify) succeeds with the default options.
-    ///
-    /// # Panics
-    ///
-    /// With the message of the [`Failure`] if it does not.
-    #[track_caller]
-    pub fn assert_linearizable<M>(&self, start: &M) -> Tested
-    where
-        M: SequentialModel<Op = Op, Ret = Ret>,
-    {
-        // Panic outside a closure, so that `track_caller` reports the caller's line.
-        match self.check_and_verify(start, &Options::default()) {
-            Ok(tested) => tested,
-            Err(failure) => panic!("{failure}"),
-        }
     }
 
     fn replay<'a, M>(
@@ -329,6 +309,7 @@ pub(super) fn index(id: OpId) -> usize {
 mod tests {
     use super::*;
     use crate::machines;
+    use crate::model::sequential::SequentialModel;
     use crate::thorough::cases;
 
     #[test]

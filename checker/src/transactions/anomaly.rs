@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::Isolation;
+use super::level::Isolation;
 
 /// A kind of anomaly: one of Adya's phenomena (1999), or one named later by Elle and others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]

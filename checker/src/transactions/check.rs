@@ -7,25 +7,25 @@
 use std::cell::{OnceCell, RefCell};
 use std::ops::Range;
 
+use super::anomaly::Anomaly;
 use super::completion::complete;
 use super::graph::dependency_graph::{DependencyGraph, EdgeReason};
 use super::graph::graph_algorithms::{
     strongly_connected_components, topological_sort, topological_sort_preferring,
 };
 use super::graph::jagged_array::JaggedArray;
+use super::input::history::History;
+use super::level::{Isolation, Level, Order};
 use super::order::order_search::{
     MAX_SUSPECTS, SearchHints, SearchOutcome, StopReason, WINDOW_RADII, search_for_cycle,
     search_for_order, search_windows,
 };
 use super::order::weak_isolation;
+use super::report::{Answer, Limit, Options, Report, Witness};
 use super::versions::ambiguous_reads::Refutation;
 use super::versions::indexed_history::{IndexedHistory, NonCycleAnomaly, ReadMode};
-use super::{
-    Anomaly, Answer, History, Inference, Isolation, Level, Limit, Options, Order, Report,
-    Violation, Witness,
-};
-use crate::engines::Budget;
-use crate::linearizability::Resource;
+use super::violation::{Inference, Violation};
+use crate::model::budget::{Budget, Resource};
 
 /// Checks `history` against every level, and explains the violations.
 pub fn check(history: &History, options: &Options) -> Report {

@@ -8,10 +8,9 @@ use rustc_hash::FxHashSet;
 
 use super::input::history::{History, NEVER, OpKind};
 use super::versions::predicate_reads::Source;
-use super::violation::ViolationParticipants;
-use super::{Inference, Violation};
+use super::violation::{Inference, Violation, ViolationParticipants};
 use crate::common::bisect::{Probe, first_failure};
-use crate::history::Outcome;
+use crate::history::operation::Outcome;
 
 /// Limits for completing one counterexample: the number of checks, and their reads and writes in total.
 const MAX_CHECKS: usize = 200;

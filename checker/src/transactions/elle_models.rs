@@ -6,21 +6,24 @@
 
 use std::fmt;
 
+use super::check::Decided;
 use super::forbidden_anomalies::{self, ForbiddenAnomalies};
+use super::input::history::History;
+use super::level::{Isolation, Level, Order};
 use super::versions::predicate_reads::Source;
-use super::{Decided, History, Isolation, Level, Order, Violation};
-use crate::engines::Budget;
+use super::violation::Violation;
+use crate::model::budget::Budget;
+use crate::transactions::report::{Answer, Limit};
 
 /// A consistency model of Elle that is not a [`Level`], such as cursor stability.
 ///
 /// ```
-/// use rashomon_checker::transactions::ElleLevel;
+/// use rashomon_checker::internal::transactions::elle_models::ElleLevel;
 ///
 /// let level = ElleLevel::named("PL-2+").expect("PL-2+ is Adya's name for consistent view");
 /// assert_eq!(level.to_string(), "consistent-view");
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct ElleLevel {
     name: &'static str,
     rule: CheckingRule,
@@ -210,12 +213,12 @@ impl ElleLevel {
             return ElleAnswer::Violated(Box::new(violation.clone()));
         }
         if let CheckingRule::WithoutAnomalies(_, anomalies) = self.rule {
-            let is_unproven = |level| decided.report.answer(level) != super::Answer::Valid;
+            let is_unproven = |level| decided.report.answer(level) != Answer::Valid;
             match forbidden_anomalies::find_forbidden_anomaly(
                 history, anomalies, self.order, budget,
             ) {
                 Ok(None) if self.needed_level(history).is_some_and(is_unproven) => {
-                    return ElleAnswer::Unknown(super::Limit::Ambiguous.to_string());
+                    return ElleAnswer::Unknown(Limit::Ambiguous.to_string());
                 }
                 Ok(None) => {}
                 Ok(Some(violation)) => return ElleAnswer::Violated(Box::new(violation)),

@@ -7,16 +7,18 @@
 
 use std::collections::VecDeque;
 
+use super::anomaly::Anomaly;
 use super::check::GRACE_WORK_FACTOR;
 use super::graph::dependency_graph::{DependencyGraph, EdgeReason, LostUpdate};
 use super::graph::graph_algorithms::{
     strongly_connected_components, topological_sort, topological_sort_preferring,
 };
 use super::graph::jagged_array::JaggedArray;
+use super::input::history::History;
+use super::level::{Isolation, Level, Order};
 use super::versions::indexed_history::{IndexedHistory, NONE, ReadMode};
-use super::{Anomaly, Dependency, History, Isolation, Level, Order, Violation};
-use crate::engines::Budget;
-use crate::linearizability::Resource;
+use super::violation::{Dependency, Violation};
+use crate::model::budget::{Budget, Resource};
 
 /// The anomalies that a model forbids. Each variant also forbids the anomalies of the earlier
 /// variants.

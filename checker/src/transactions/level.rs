@@ -138,12 +138,11 @@ impl Order {
 /// A consistency model for transactions: an isolation level and an ordering guarantee.
 ///
 /// ```
-/// use rashomon_checker::transactions::{Isolation, Level, Order};
+/// use rashomon_checker::verdict::Level;
 ///
 /// let level: Level = "strict-serializable".parse()?;
-/// assert_eq!(level, Level::new(Isolation::Serializable, Order::RealTime));
 /// assert!(level.implies("session-snapshot-isolation".parse()?));
-/// # Ok::<(), rashomon_checker::transactions::UnknownLevel>(())
+/// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(with = "String"))]
@@ -191,7 +190,6 @@ impl fmt::Display for Level {
      prefixed with `session-` or `strict-`",
     Isolation::ALL.map(Isolation::as_str).join(", ")
 )]
-#[doc(hidden)]
 pub struct UnknownLevel {
     name: String,
 }

@@ -7,7 +7,9 @@
 //! explain a read.
 //!
 //! ```
-//! use rashomon_checker::transactions::{Answer, Options, check, read_bytes};
+//! use rashomon_checker::internal::transactions::check::check;
+//! use rashomon_checker::internal::transactions::input::read::read_bytes;
+//! use rashomon_checker::internal::transactions::report::{Answer, Options};
 //!
 //! let skew = br#"
 //! {"process":0,"type":"invoke","f":"txn","value":[["r","x",null],["w","y",1]]}
@@ -22,33 +24,16 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
-mod anomaly;
-mod check;
+pub mod anomaly;
+pub mod check;
 mod completion;
-mod elle_models;
+pub mod elle_models;
 mod forbidden_anomalies;
 pub(crate) mod graph;
-pub(crate) mod input;
-mod level;
-pub(crate) mod order;
-mod report;
+pub mod input;
+pub mod level;
+mod order;
+pub mod report;
 mod solver;
-pub(crate) mod versions;
-mod violation;
-
-pub use crate::verifier::transactions::{Contradiction, verify};
-pub use anomaly::Anomaly;
-pub use check::check;
-pub(crate) use check::{Decided, check_within};
-pub(crate) use elle_models::ElleAnswer;
-pub use elle_models::ElleLevel;
-pub use input::error::{InvalidHistory, TransactionsError};
-pub(crate) use input::fast_parser::Scanned;
-pub use input::history::{History, MicroOp, Transaction};
-pub(crate) use input::read::{
-    is_compact_text, operation_of, operations_sharing_keys, read_compact_text, scan,
-};
-pub use input::read::{operation_at, read_bytes, read_file, scan_file};
-pub use level::{Isolation, Level, Order, UnknownLevel};
-pub use report::{Answer, Limit, Options, Report, Witness};
-pub use violation::{Dependency, Inference, Participant, Step, Violation};
+mod versions;
+pub mod violation;

@@ -4,7 +4,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Isolation, Level, Order, Violation};
+use super::level::{Isolation, Level, Order};
+use super::violation::Violation;
 
 /// Options for checking transactions: which isolation levels to check, and the resource limits for
 /// each level.
@@ -29,7 +30,6 @@ impl Default for Options {
 /// The reason why the checker could not decide whether an isolation level holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[serde(rename_all = "kebab-case")]
-#[doc(hidden)]
 pub enum Limit {
     /// The step limit was reached.
     #[error(
@@ -64,7 +64,6 @@ pub enum Limit {
 /// The result of checking one isolation level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "verdict", content = "detail", rename_all = "kebab-case")]
-#[doc(hidden)]
 pub enum Answer {
     /// The history satisfies the level.
     Valid,
@@ -76,7 +75,6 @@ pub enum Answer {
 
 /// An order of the transactions that proves that an isolation level holds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct Witness {
     /// The level that the order proves.
     pub level: Level,

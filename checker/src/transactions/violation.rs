@@ -11,12 +11,12 @@ use super::graph::dependency_graph::{
 use super::graph::graph_algorithms::{shortest_cycle, shortest_path, topological_sort};
 use super::graph::jagged_array::JaggedArray;
 use super::input::history::{History, MicroOp, Op, OpKind, abbreviate_value};
+use super::level::{Isolation, Level, Order};
 use super::order::weak_isolation;
 use super::versions::indexed_history::{IndexedHistory, NONE, NonCycleAnomaly};
 use super::versions::predicate_reads::Source;
-use super::{Isolation, Level, Order};
-use crate::engines::Budget;
-use crate::history::Value;
+use crate::history::value::Value;
+use crate::model::budget::Budget;
 
 /// A counterexample to an isolation level.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,7 +47,6 @@ pub struct Violation {
 /// The justification for ordering one write before another to the same key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[doc(hidden)]
 pub struct Inference {
     /// A description of the inferred order and its reason.
     pub claim: String,
@@ -58,7 +57,6 @@ pub struct Inference {
 /// A transaction involved in a violation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[doc(hidden)]
 pub struct Participant {
     /// The index of the transaction in the history.
     pub index: usize,
@@ -73,7 +71,6 @@ pub struct Participant {
 /// A dependency between two transactions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "DependencyStep"))]
-#[doc(hidden)]
 pub struct Step {
     /// The earlier transaction, as an index into [`Violation::transactions`].
     pub from: usize,
@@ -89,7 +86,6 @@ pub struct Step {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
-#[doc(hidden)]
 pub enum Dependency {
     /// Write-read: the later transaction read a value that the earlier one wrote.
     Wr,

@@ -9,8 +9,10 @@ use std::fmt::Write;
 use serde::{Deserialize, Serialize};
 
 use crate::explain::Explanation;
-use crate::history::{History, OpId, Operation, Outcome, Value, ValueId};
-use crate::model::Model;
+use crate::history::operation::{History, OpId, Operation, Outcome};
+use crate::history::value::Value;
+use crate::history::value::intern::ValueId;
+use crate::model::built_in::Model;
 use crate::model::objects::kv::results::meaning_of;
 
 /// A linearizability violation: its explanation, and the operations that show it.
@@ -207,6 +209,8 @@ fn label(f: &str, input: &Value, output: &Value, outcome: Outcome) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::history::operation::{History, OpId, Outcome};
+    use crate::history::read::read_bytes;
 
     #[test]
     fn labels_show_arguments_and_results() {
@@ -228,7 +232,7 @@ mod tests {
         let log = "0 :invoke :txn [[:r :x nil] [:w 7 5] [:r :y nil] [:r :z nil]]\n\
                    1 :invoke :txn [[:r :x nil] [:append :y \"a\"]]\n\
                    0 :ok :txn [[:r :x 3] [:w 7 5] [:r :y [1 \"a\"]] [:r :z nil]]\n";
-        let recording = crate::history::read_bytes(log.as_bytes(), "history", None).unwrap();
+        let recording = read_bytes(log.as_bytes(), "history", None).unwrap();
         let history = History::from_events(&recording.events).unwrap();
         let labels = [0, 1].map(|id| OperationLine::of(&history, OpId(id)).label);
         assert_eq!(labels, ["r x = 3, w 7 5, r y = [1 \"a\"], r z = nil", "r x, append y \"a\""]);

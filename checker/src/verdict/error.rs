@@ -5,11 +5,15 @@ use std::error::Error as _;
 use super::advice::{hints, unknown_functions};
 use super::input::subject::{ParseSubjectError, Subject};
 use crate::collections::CollectionError;
+use crate::history::error::{Problem, ReadError};
+use crate::history::pairing::HistoryError;
+use crate::history::read::LoadError;
 use crate::history::records::numbering::in_records;
-use crate::history::{HistoryError, LoadError, Problem, ReadError};
-use crate::linearizability::{CertificateError, Engine};
 use crate::model::ModelError;
-use crate::transactions::{Contradiction, InvalidHistory};
+use crate::model::problem::Engine;
+use crate::transactions::input::error::InvalidHistory;
+use crate::verifier::CertificateError;
+use crate::verifier::transactions::Contradiction;
 
 /// The advice for any log that is not read as it is meant.
 pub(super) const CONVERSION_ADVICE: &str =
@@ -97,7 +101,7 @@ pub enum CheckError {
     /// A history that is still being written could not be read or checked.
     #[cfg(feature = "stream")]
     #[error(transparent)]
-    Stream(#[from] super::stream::GrowingError),
+    Stream(#[from] super::stream::growing::GrowingError),
     /// Several files cannot be read as one history.
     #[error("{file} cannot be merged: {why}")]
     NotMergeable {
@@ -108,7 +112,6 @@ pub enum CheckError {
     },
     /// An error in a file that is one line. Its line numbers are the numbers of records.
     #[error("{}", reworded(.0))]
-    #[doc(hidden)]
     InRecords(Box<CheckError>),
 }
 
@@ -176,7 +179,6 @@ impl CheckError {
 /// An error that prevented a history from being checked against a known model, such as that of a
 /// run's workload.
 #[derive(Debug, thiserror::Error)]
-#[doc(hidden)]
 pub enum EvaluationError {
     /// The history file cannot be read.
     #[error("the run's history cannot be read")]

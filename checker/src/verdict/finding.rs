@@ -9,7 +9,8 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::guarantees;
-use crate::history::{Event, Process, Value};
+use crate::history::event::{Event, Process};
+use crate::history::value::Value;
 
 /// The overall verdict on a history or run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -133,7 +134,7 @@ impl FindingKind {
     }
 
     /// Returns whether this kind means that the run ended before the final reads were complete.
-    pub fn cuts_run_short(self) -> bool {
+    pub(crate) fn cuts_run_short(self) -> bool {
         matches!(self, FindingKind::RunFailed | FindingKind::Interrupted)
     }
 }
@@ -250,7 +251,6 @@ impl Finding {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(from = "Vec<Finding>")]
-#[doc(hidden)]
 pub struct Findings(Vec<Finding>);
 
 impl Findings {
@@ -347,7 +347,7 @@ impl IntoIterator for Findings {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::EventType;
+    use crate::history::event::{Event, EventType, Process};
     use crate::verdict::guarantees::Status;
 
     fn event(value: Value) -> Event {

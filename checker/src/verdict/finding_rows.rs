@@ -4,8 +4,8 @@
 //! for public structs that have a list of rows and cannot gain a field. That encoding stays in
 //! memory and is private to this module: JSON holds findings as findings.
 
+use super::finding::{Finding, FindingKind, Findings};
 use super::guarantees::{self, Row, Status};
-use super::{Finding, FindingKind, Findings};
 
 impl Finding {
     /// Converts a row of the table of guarantees to a finding. Returns `None` unless the row is a
@@ -28,7 +28,7 @@ impl Finding {
     /// Encodes this finding as a row of the table of guarantees, for results that store both in one
     /// list. The row is marked as neither claimed nor violated, so code that looks for a violated
     /// guarantee skips it. Its name is `[waived:]kind[:name]`.
-    pub fn to_row(&self) -> Row {
+    pub(crate) fn to_row(&self) -> Row {
         let waived = if self.waived { WAIVED_PREFIX } else { "" };
         let name = self.name.as_ref().map_or(String::new(), |name| format!(":{name}"));
         let guarantee = format!("{waived}{}{name}", self.kind).into();

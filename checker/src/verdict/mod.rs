@@ -1,4 +1,4 @@
-//! From a history to a verdict: a [`Spec`] and a history go in, and a [`Report`] comes out.
+//! From a history to a verdict: a [`Spec`](spec::Spec) and a history go in, and a [`Report`] comes out.
 //!
 //! This is what `rashomon check` does. The format and the model are detected unless the spec names them:
 //!
@@ -14,39 +14,37 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! The verdict is computed from the report's [`Findings`]. A test harness adds findings that clients cannot
-//! see, such as a crashed node, by recording them in the history ([`Finding::to_value`]). Checking that history
+//! The verdict is computed from the report's [`Findings`](finding::Findings). A test harness adds findings that clients cannot
+//! see, such as a crashed node, by recording them in the history ([`Finding::to_value`](finding::Finding::to_value)). Checking that history
 //! then gives the verdict of the run.
 //!
 //! With the feature `stream`, `Spec::follow_file` checks a history while it is being written.
 
-pub(crate) mod advice;
-mod check;
-mod counterexample;
-mod error;
-mod finding;
+mod advice;
+pub(crate) mod check;
+pub(crate) mod counterexample;
+pub(crate) mod error;
+pub(crate) mod finding;
 mod finding_rows;
-pub mod guarantees;
+pub(crate) mod guarantees;
 pub(crate) mod input;
-mod outcomes;
+pub(crate) mod outcomes;
 mod report;
-mod spec;
+pub(crate) mod spec;
 #[cfg(feature = "stream")]
-pub mod stream;
+pub(crate) mod stream;
 
-#[doc(hidden)]
-pub use check::isolation;
-#[doc(hidden)]
-pub use input::subject;
+pub use crate::model::budget::Limit;
+#[cfg(feature = "program")]
+pub use crate::program::model::ModelProgram;
+pub use crate::transactions::level::Level;
+pub use error::CheckError;
+pub use guarantees::Guarantees;
+pub use report::Report;
+#[cfg(feature = "stream")]
+pub use stream::Stream;
 
-#[doc(hidden)]
-pub use check::etcd_report::etcd_report_files;
-#[doc(hidden)]
-pub use check::self_checked::SELF_CHECKED;
-pub use counterexample::{Counterexample, OperationLine};
-pub use error::{CheckError, EvaluationError};
-pub use finding::{Finding, FindingKind, Findings, VerdictKind};
-pub use input::detect::{ModelChoice, ignores_nil_reads};
-pub use outcomes::{OutcomeCounter, Outcomes};
-pub use report::{Memory, Milliseconds, Report};
-pub use spec::{Extra, Spec};
+/// The models that a check can be asked for.
+pub mod subject {
+    pub use crate::verdict::input::subject::Subject;
+}

@@ -9,9 +9,11 @@ use std::sync::Arc;
 use rustc_hash::FxHashMap;
 use serde::{Deserialize, Serialize};
 
-use super::{Finding, FindingKind};
-use crate::consistency::FINAL_READS;
-use crate::history::{Event, EventType, History, Outcome, Process, Value};
+use super::finding::{Finding, FindingKind};
+use crate::consistency::objects::FINAL_READS;
+use crate::history::event::{Event, EventType, Process};
+use crate::history::operation::{History, Outcome};
+use crate::history::value::Value;
 
 /// Maximum number of distinct errors counted per function.
 const MAX_DISTINCT_ERRORS: usize = 32;
@@ -20,7 +22,6 @@ const MAX_ERROR_LENGTH: usize = 200;
 
 /// For each kind of operation (`f`), how many were attempted and how many succeeded.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct Outcomes(BTreeMap<Arc<str>, Counts>);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,7 +60,7 @@ impl Outcomes {
     pub const MIN_ATTEMPTS: u64 = 20;
 
     /// Counts the operations of a history.
-    pub fn of(history: &History) -> Self {
+    pub(crate) fn of(history: &History) -> Self {
         let mut counts = vec![Counts::default(); history.functions().count()];
         for operation in history.working_operations() {
             let counts = &mut counts[operation.function_id()];
@@ -73,13 +74,8 @@ impl Outcomes {
         Outcomes(named.filter(|(_, counts)| counts.tried > 0).collect())
     }
 
-    /// Returns the number of operations attempted.
-    pub fn tried(&self) -> u64 {
-        self.0.values().map(|counts| counts.tried).sum()
-    }
-
     /// Adds the counts for other operations of the same history.
-    pub fn merge(&mut self, other: Outcomes) {
+    pub(crate) fn merge(&mut self, other: Outcomes) {
         for (f, Counts { tried, ok, errors }) in other.0 {
             let counts = self.0.entry(f).or_default();
             counts.tried += tried;
@@ -91,7 +87,7 @@ impl Outcomes {
     /// Returns a finding for each function that was tried often and never succeeded.
     ///
     /// Jepsen's `crash` and `debug-topic-partitions` are exempt: they are not expected to succeed.
-    pub fn always_failed(&self) -> impl Iterator<Item = Finding> {
+    pub(crate) fn always_failed(&self) -> impl Iterator<Item = Finding> {
         let failed = self.0.iter().filter(|(_, it)| it.ok == 0 && it.tried >= Self::MIN_ATTEMPTS);
         let failed = failed.filter(|(f, _)| !["crash", "debug-topic-partitions"].contains(&&***f));
         failed.map(|(f, counts)| {
@@ -122,7 +118,6 @@ fn most_common_error<'a>(counts: impl IntoIterator<Item = &'a Counts>) -> String
 
 /// Counts [`Outcomes`] event by event, for a history that is not kept in memory.
 #[derive(Clone, Debug, Default)]
-#[doc(hidden)]
 pub struct OutcomeCounter {
     outcomes: Outcomes,
     /// The function (`f`) of each process's pending operation. Final reads are not included.

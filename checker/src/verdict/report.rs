@@ -7,12 +7,17 @@ use std::mem;
 use serde::{Deserialize, Serialize};
 
 use super::check::isolation::LevelOrder;
+use super::check::self_checked::SELF_CHECKED;
+use super::counterexample::Counterexample;
+use super::finding::{Finding, FindingKind, Findings, VerdictKind};
 use super::guarantees::{self, LINEARIZABLE, Row, Status};
 use super::input::subject::Subject;
-use super::{Counterexample, Finding, FindingKind, Findings, Outcomes, SELF_CHECKED, VerdictKind};
-use crate::history::History;
+use super::outcomes::Outcomes;
+use crate::engines::witness::Witness;
+use crate::history::operation::{History, Meaning};
 use crate::history::records::numbering::in_records;
-use crate::linearizability::{Bound, Engine, Witness};
+use crate::linearizability::verdict::Bound;
+use crate::model::problem::Engine;
 use crate::verifier::Accepted;
 
 /// The result of checking one history.
@@ -80,27 +85,23 @@ pub struct Report {
     pub warnings: Vec<String>,
     /// What the reader made of the records that were no plain success, one line for each kind.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[doc(hidden)]
     pub reading: Vec<String>,
     /// The object, collection or transaction model that was used. Not serialized.
     #[serde(skip)]
     pub subject: Option<Subject>,
     /// The checked history, which the counterexample refers to. Empty after
-    /// [`Spec::check_as`](super::Spec::check_as), which only borrows the history, and after the
+    /// [`Spec::check_as`](super::spec::Spec::check_as), which only borrows the history, and after the
     /// fast reader for files of transactions. Not serialized.
     #[serde(skip)]
     pub history: History,
-    #[serde(skip)]
-    waived: Vec<FindingKind>,
     /// The meanings of results that the check of linearizability has chosen, by function.
     #[serde(skip)]
-    pub(super) result_meanings: Vec<Option<crate::history::Meaning>>,
+    pub(super) result_meanings: Vec<Option<Meaning>>,
 }
 
 /// The duration of each phase of a check, in milliseconds.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
-#[doc(hidden)]
 pub struct Milliseconds {
     /// Time spent reading the history.
     pub read: f64,
@@ -121,7 +122,6 @@ impl Milliseconds {
 /// The memory that a check used, in bytes, by its own accounting. Zero if it was not measured.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
-#[doc(hidden)]
 pub struct Memory {
     /// Bytes used to store the history.
     pub history: usize,
@@ -130,6 +130,19 @@ pub struct Memory {
     pub engines: usize,
 }
 
+impl Report {
+    /// Returns the verdict, which follows from the [findings](Self::findings).
+    pub fn verdict(&self) -> VerdictKind {
+        self.verdict
+    }
+
+    /// Explains the verdict in one line.
+    pub fn why(&self) -> &str {
+        &self.why
+    }
+}
+
+#[doc(hidden)]
 impl Report {
     pub(super) fn new(subject: Option<Subject>, operations: usize) -> Self {
         Report {
@@ -160,7 +173,6 @@ impl Report {
             reading: Vec::new(),
             subject,
             history: History::default(),
-            waived: Vec::new(),
             result_meanings: Vec::new(),
         }
     }
@@ -178,16 +190,6 @@ impl Report {
         let mut report = Report { guarantees: rows, ..Report::new(Some(subject), operations) };
         report.add_outcomes_and_findings(outcomes, recorded);
         report
-    }
-
-    /// Returns the verdict, which follows from the [findings](Self::findings).
-    pub fn verdict(&self) -> VerdictKind {
-        self.verdict
-    }
-
-    /// Explains the verdict in one line.
-    pub fn why(&self) -> &str {
-        &self.why
     }
 
     /// Returns every reason why the history is not valid.
@@ -225,13 +227,7 @@ impl Report {
         self.update_verdict();
     }
 
-    /// Stops findings of `kind` from affecting the verdict.
-    pub fn waive(&mut self, kind: FindingKind) {
-        self.waived.push(kind);
-        self.update_verdict();
-    }
-
-    /// Merges in the report for another [shard of the keys](super::Spec::share) of the same
+    /// Merges in the report for another [shard of the keys](super::spec::Spec::share) of the same
     /// history. Returns `true` if the merged report shows the counterexample of `other`.
     pub fn merge(&mut self, mut other: Report) -> bool {
         self.upgrade_old_format();
@@ -323,7 +319,6 @@ impl Report {
         findings.extend(
             unexercised.map(|why| Finding::new(NotExercised, why + &outcomes.error_clause())),
         );
-        self.waived.iter().for_each(|kind| findings.waive(*kind));
         let is_linearizable = |row: &Row| row.given && row.guarantee == LINEARIZABLE;
         self.why = match findings.decisive() {
             Some(finding) => finding.message.clone(),

@@ -6,20 +6,32 @@ use std::time::Instant;
 
 use super::check::etcd_report;
 use super::check::visibility::Visibility;
-use super::guarantees::{Guarantees, UNSTATED_CLOCKS};
+use super::error::CheckError;
+use super::guarantees::Guarantees;
+use super::guarantees::assumptions::UNSTATED_CLOCKS;
+use super::input::detect::{self, ModelChoice};
+use super::input::merge;
 use super::input::subject::{Subject, Transactions};
-use super::input::{detect, merge};
-use super::{CheckError, ModelChoice, Report};
-use crate::consistency::{self, Clocks};
-use crate::history::{
-    Format, History, Interpretation, LoadError, Loaded, Mapping, Problem, ReadError, ReadOptions,
-    Rotated, Share, load_interpreted, read_into_memory,
-};
-use crate::linearizability::Options;
-use crate::model::Model;
+use super::report::Report;
+use crate::consistency::clocks::Clocks;
+use crate::consistency::options;
+use crate::engines::options::Options;
+use crate::history::error::{Problem, ReadError};
+use crate::history::formats::detect::Format;
+use crate::history::formats::mapping::Mapping;
+use crate::history::key_shard::Share;
+use crate::history::loading::decode::read_into_memory;
+use crate::history::loading::rotated::Rotated;
+use crate::history::operation::History;
+use crate::history::parsing::whole_text::Interpretation;
+use crate::history::read::{LoadError, Loaded, ReadOptions, load_interpreted};
+use crate::model::built_in::Model;
+use crate::transactions::elle_models::ElleLevel;
+use crate::transactions::input::read::{self, is_compact_text};
+use crate::transactions::level::{Isolation, Level, Order};
+
 #[cfg(feature = "program")]
-use crate::model::ModelProgram;
-use crate::transactions::{self, ElleLevel, Isolation, Level, Order};
+use crate::program::model::ModelProgram;
 
 /// Number of bytes at the start of a history that are examined for the compact text format.
 const PEEKED_BYTES: u64 = 4096;
@@ -54,7 +66,6 @@ pub struct Spec {
 /// Additional properties to check and report. They do not affect the verdict.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
-#[doc(hidden)]
 pub enum Extra {
     /// No additional properties.
     #[default]
@@ -93,7 +104,7 @@ impl Spec {
     }
 
     /// Returns whether an external program implements the model.
-    pub fn has_model_program(&self) -> bool {
+    pub(crate) fn has_model_program(&self) -> bool {
         #[cfg(feature = "program")]
         return self.program.is_some();
         #[cfg(not(feature = "program"))]
@@ -129,26 +140,6 @@ impl Spec {
             }
         }
         self
-    }
-
-    /// Like [`levels`](Self::levels), for those of Elle's consistency models that have no
-    /// equivalent [`Level`].
-    #[must_use]
-    pub fn elle_levels(mut self, levels: impl IntoIterator<Item = ElleLevel>) -> Self {
-        for level in levels {
-            if !self.elle_levels.contains(&level) {
-                self.elle_levels.push(level);
-            }
-        }
-        self
-    }
-
-    /// Describes the system that produced the history: the model of its workload, and the
-    /// guarantees that it claims. They apply unless [`model`](Self::model),
-    /// [`guarantees`](Self::guarantees) or [`levels`](Self::levels) is set.
-    #[must_use]
-    pub fn system(self, subject: Subject, guarantees: Guarantees) -> Self {
-        Spec { system: Some((subject, guarantees)), ..self }
     }
 
     /// Sets the file format.
@@ -189,59 +180,10 @@ impl Spec {
 
     /// Sets whether the verifier, which always runs, is timed and may use the whole time limit.
     /// Otherwise it takes linear time, which can leave a weak isolation level
-    /// [unverified](super::Report::is_verified).
+    /// [unverified](super::report::Report::is_verified).
     #[must_use]
     pub fn certify(self, certify: bool) -> Self {
         Spec { certify, ..self }
-    }
-
-    /// Sets additional properties to check and report without affecting the verdict.
-    #[must_use]
-    pub fn extra(self, extra: Extra) -> Self {
-        Spec { extra, ..self }
-    }
-
-    /// Keeps all operations in [`Report::history`]. Without this, a file that holds only
-    /// transactions may be read by a faster reader that leaves that field empty.
-    #[must_use]
-    pub fn keep_operations(self) -> Self {
-        Spec { keeps_operations: true, ..self }
-    }
-
-    /// Makes the faster reader leave an outline in [`Report::history`]. It has all events, but
-    /// values only for the transactions that share a key with a counterexample.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn keep_outline(self) -> Self {
-        Spec { keeps_outline: true, ..self }
-    }
-
-    /// Lets the report's witness be empty, which saves merging the orders of the keys. Each of them is
-    /// still verified.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn omit_witness(self) -> Self {
-        Spec { omits_witness: true, ..self }
-    }
-
-    /// Returns whether [`model`](Self::model), [`guarantees`](Self::guarantees) or
-    /// [`levels`](Self::levels) is set.
-    pub fn is_explicit(&self) -> bool {
-        self.model.is_some()
-            || self.has_model_program()
-            || self.guarantees.is_some()
-            || self.has_requested_levels()
-    }
-
-    /// Returns the guarantees that objects must satisfy.
-    pub fn required(&self) -> Guarantees {
-        let given = self.guarantees.as_ref().or(self.system.as_ref().map(|(_, given)| given));
-        let given = given.cloned().unwrap_or_else(Guarantees::linearizable);
-        let given = match &self.system {
-            Some((_, claimed)) if self.has_unstated_clocks => given.with_default_clocks(claimed),
-            _ => given,
-        };
-        Guarantees { clocks: self.clocks.unwrap_or(given.clocks), ..given }
     }
 
     /// Returns the clocks of the [required](Self::required) guarantees, unless nobody stated them.
@@ -272,21 +214,13 @@ impl Spec {
             return self.check_merged(&[path]);
         }
         if self.can_use_fast_transaction_reader()
-            && let Some(scanned) = transactions::scan(path)
+            && let Some(scanned) = read::scan(path)
             && let Some(report) = self.check_scanned(path, scanned, began)?
         {
             return Ok(report);
         }
         let opened = Rotated::open(path).map_err(|error| unreadable(&file, error))?;
         self.check_stream(opened, &file, Some(path).filter(|path| path.is_file()))
-    }
-
-    /// Reads `reader` to its end and checks it. Messages refer to it as `name`.
-    ///
-    /// # Errors
-    /// As [`Self::check_file`].
-    pub fn check_reader(&self, reader: impl Read + Send, name: &str) -> Result<Report, CheckError> {
-        self.check_stream(reader, name, None)
     }
 
     /// Like [`Self::check_reader`]. `path` is the file that `reader` reads, if it can be read again.
@@ -300,10 +234,7 @@ impl Spec {
         let peeked = reader.by_ref().take(PEEKED_BYTES).read_to_end(&mut bytes);
         peeked.map_err(|error| unreadable(name, error))?;
         // The compact format of other checkers, `r(key,value,session,transaction)`, has no events.
-        if transactions::is_compact_text(&bytes)
-            && self.read.share.is_none()
-            && !self.has_model_program()
-        {
+        if is_compact_text(&bytes) && self.read.share.is_none() && !self.has_model_program() {
             let text = read_into_memory(bytes.as_slice().chain(reader));
             let text = text.map_err(|error| unreadable(name, error))?;
             return self.check_compact_text(name.to_owned(), &text, began);
@@ -443,10 +374,88 @@ impl Spec {
     }
 
     /// Returns the options for the guarantees weaker than linearizability.
-    pub(super) fn consistency(model: Option<&Model>, clocks: Clocks) -> consistency::Options {
+    pub(super) fn consistency(model: Option<&Model>, clocks: Clocks) -> options::Options {
         match model {
-            Some(model) => consistency::Options::of(model, clocks),
-            None => consistency::Options { clocks, ..Default::default() },
+            Some(model) => options::Options::of(model, clocks),
+            None => options::Options { clocks, ..Default::default() },
         }
+    }
+}
+
+#[doc(hidden)]
+impl Spec {
+    /// Like [`levels`](Self::levels), for those of Elle's consistency models that have no
+    /// equivalent [`Level`].
+    #[must_use]
+    pub fn elle_levels(mut self, levels: impl IntoIterator<Item = ElleLevel>) -> Self {
+        for level in levels {
+            if !self.elle_levels.contains(&level) {
+                self.elle_levels.push(level);
+            }
+        }
+        self
+    }
+
+    /// Describes the system that produced the history: the model of its workload, and the
+    /// guarantees that it claims. They apply unless [`model`](Self::model),
+    /// [`guarantees`](Self::guarantees) or [`levels`](Self::levels) is set.
+    #[must_use]
+    pub fn system(self, subject: Subject, guarantees: Guarantees) -> Self {
+        Spec { system: Some((subject, guarantees)), ..self }
+    }
+
+    /// Sets additional properties to check and report without affecting the verdict.
+    #[must_use]
+    pub fn extra(self, extra: Extra) -> Self {
+        Spec { extra, ..self }
+    }
+
+    /// Keeps all operations in [`Report::history`]. Without this, a file that holds only
+    /// transactions may be read by a faster reader that leaves that field empty.
+    #[must_use]
+    pub fn keep_operations(self) -> Self {
+        Spec { keeps_operations: true, ..self }
+    }
+
+    /// Makes the faster reader leave an outline in [`Report::history`]. It has all events, but
+    /// values only for the transactions that share a key with a counterexample.
+    #[must_use]
+    pub fn keep_outline(self) -> Self {
+        Spec { keeps_outline: true, ..self }
+    }
+
+    /// Lets the report's witness be empty, which saves merging the orders of the keys. Each of them is
+    /// still verified.
+    #[must_use]
+    pub fn omit_witness(self) -> Self {
+        Spec { omits_witness: true, ..self }
+    }
+
+    /// Returns whether [`model`](Self::model), [`guarantees`](Self::guarantees) or
+    /// [`levels`](Self::levels) is set.
+    pub fn is_explicit(&self) -> bool {
+        self.model.is_some()
+            || self.has_model_program()
+            || self.guarantees.is_some()
+            || self.has_requested_levels()
+    }
+
+    /// Returns the guarantees that objects must satisfy.
+    pub fn required(&self) -> Guarantees {
+        let given = self.guarantees.as_ref().or(self.system.as_ref().map(|(_, given)| given));
+        let given = given.cloned().unwrap_or_else(Guarantees::linearizable);
+        let given = match &self.system {
+            Some((_, claimed)) if self.has_unstated_clocks => given.with_default_clocks(claimed),
+            _ => given,
+        };
+        Guarantees { clocks: self.clocks.unwrap_or(given.clocks), ..given }
+    }
+
+    /// Reads `reader` to its end and checks it. Messages refer to it as `name`.
+    ///
+    /// # Errors
+    /// As [`Self::check_file`].
+    pub fn check_reader(&self, reader: impl Read + Send, name: &str) -> Result<Report, CheckError> {
+        self.check_stream(reader, name, None)
     }
 }

@@ -12,15 +12,13 @@
 //! its write always fails. A verifier would have to justify every omitted operation, which takes
 //! rules for each model and would repeat the code that it checks.
 
-mod sequential;
-pub(crate) mod transactions;
+pub(crate) mod sequential;
+pub mod transactions;
 
 use rustc_hash::FxHashMap;
 
-use crate::history::{History, NEVER, OpId, Outcome};
+use crate::history::operation::{History, NEVER, OpId, Outcome};
 use crate::model::{Call, ModelError, Specification};
-
-pub(crate) use sequential::verify_sequential;
 
 /// The verifier's acceptance of an order. No other module can construct it, and a report needs it to
 /// call a guarantee verified.

@@ -2,8 +2,9 @@
 //! order, and the model explains every result in it.
 
 use super::{Accepted, ClientStep, keeps_client_order, verify};
-use crate::history::{History, NEVER, OpId};
-use crate::model::{Call, Model, ModelError, Part, Specification, Visitor};
+use crate::history::operation::{History, NEVER, OpId};
+use crate::model::built_in::Model;
+use crate::model::{Call, ModelError, Part, Specification, Visitor};
 
 /// Verifies `order`. Returns `None` if it is rejected.
 ///
@@ -59,7 +60,8 @@ impl Visitor for Replay<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::read_bytes;
+    use crate::history::operation::{History, OpId};
+    use crate::history::read::read_bytes;
 
     #[test]
     fn an_order_must_be_complete_explain_each_read_and_keep_the_order_of_each_client() {

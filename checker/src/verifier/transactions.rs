@@ -8,14 +8,15 @@
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::Accepted;
-use crate::history::{Outcome, Value};
-use crate::transactions::input::history::{Datum, NEVER, Op, OpKind};
-use crate::transactions::{History, Isolation, Level, Order, Witness};
+use crate::history::operation::Outcome;
+use crate::history::value::Value;
+use crate::transactions::input::history::{Datum, History, NEVER, Op, OpKind};
+use crate::transactions::level::{Isolation, Level, Order};
+use crate::transactions::report::Witness;
 
 /// A transaction whose results or position contradict the order that is being verified.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("transaction {transaction} (line {line}): {what}")]
-#[doc(hidden)]
 pub struct Contradiction {
     /// The index of the transaction in the history.
     pub transaction: usize,
@@ -30,7 +31,6 @@ pub struct Contradiction {
 /// # Errors
 ///
 /// Returns the first [`Contradiction`] found.
-#[doc(hidden)]
 pub fn verify(history: &History, witness: &Witness) -> Result<(), Contradiction> {
     verify_within(history, witness, &|_| true).map(drop)
 }

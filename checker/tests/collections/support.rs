@@ -5,10 +5,12 @@ use std::collections::BTreeSet;
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use rashomon_checker::collections::Collection;
-use rashomon_checker::consistency::GuaranteeResult;
-use rashomon_checker::history::{Event, EventType, History, Process, Value};
-use rashomon_checker::{Report, Spec, VerdictKind};
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::collections::Collection;
+use rashomon_checker::internal::consistency::result::GuaranteeResult;
+use rashomon_checker::internal::history::event::{Event, EventType, Process};
+use rashomon_checker::verdict::Report;
+use rashomon_checker::{History, Spec, VerdictKind};
 
 /// A millisecond in nanoseconds.
 pub(crate) const MS: u64 = 1_000_000;

@@ -1,5 +1,7 @@
 //! Tests of the `watch` checker.
 
+use rashomon_checker::verdict::Report;
+
 use crate::collections::definitions::watch::*;
 use crate::collections::support::*;
 
@@ -27,7 +29,7 @@ fn agrees_with_the_oracle() {
 }
 
 /// Checks a put of 5 to `k` at revision 2, followed by a watch.
-fn check_put_then_watch(key: &str, request: &str, messages: &str) -> rashomon_checker::Report {
+fn check_put_then_watch(key: &str, request: &str, messages: &str) -> Report {
     check(None, &lines(&[("put", "k", "5", "[2,5]"), ("watch", key, request, messages)]))
 }
 

@@ -2,8 +2,9 @@
 //! guarantees show together.
 
 use rashomon_checker::consistency::Clocks;
-use rashomon_checker::verdict::guarantees::{Guarantees, has_provisional_violation};
-use rashomon_checker::{Report, Spec, VerdictKind};
+use rashomon_checker::internal::verdict::guarantees::has_provisional_violation;
+use rashomon_checker::verdict::{Guarantees, Report};
+use rashomon_checker::{Spec, VerdictKind};
 
 use super::figures::parse;
 use crate::scribe::history;

@@ -1,7 +1,7 @@
 //! Compares the k-atomicity and Δ-atomicity measurements with their definitions.
 
-use rashomon_checker::consistency::Options;
-use rashomon_checker::consistency::atomicity::atomicity;
+use rashomon_checker::internal::consistency::hierarchy::atomicity::atomicity;
+use rashomon_checker::internal::consistency::options::Options;
 
 use crate::consistency::figures::parse;
 use crate::consistency::hierarchy::atomicity::compare_all;

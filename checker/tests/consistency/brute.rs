@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use rashomon_checker::consistency::{Clocks, Guarantee};
-use rashomon_checker::history::{EventType, Value};
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::history::event::EventType;
 
 use crate::scribe::Op;
 

@@ -4,11 +4,14 @@ use std::collections::BTreeSet;
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use rashomon_checker::consistency::{Guarantee, GuaranteeResult, Options, check};
-use rashomon_checker::history::{EventType, Value};
+use rashomon_checker::consistency::Guarantee;
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::consistency::check::check;
+use rashomon_checker::internal::consistency::options::Options;
+use rashomon_checker::internal::consistency::result::GuaranteeResult;
+use rashomon_checker::internal::history::event::EventType;
 
-use crate::consistency::CASES;
-use crate::consistency::Tally;
+use crate::consistency::{CASES, Tally};
 use crate::scribe::{NODES, Op, history};
 
 /// The functions that insert into a list, a set and a counter.

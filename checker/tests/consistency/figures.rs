@@ -10,12 +10,17 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use rashomon_checker::consistency::{
-    Anomaly, Clocks, Guarantee, GuaranteeResult, MISMATCH, Options, check,
-};
-use rashomon_checker::history::{EventType, Value};
-use rashomon_checker::linearizability::{self, Verdict};
-use rashomon_checker::model::{Model, NilRead};
+use rashomon_checker::consistency::{Clocks, Guarantee};
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::consistency::check::check;
+use rashomon_checker::internal::consistency::hierarchy::Anomaly;
+use rashomon_checker::internal::consistency::objects::MISMATCH;
+use rashomon_checker::internal::consistency::options::Options;
+use rashomon_checker::internal::consistency::result::GuaranteeResult;
+use rashomon_checker::internal::history::event::EventType;
+use rashomon_checker::internal::linearizability;
+use rashomon_checker::internal::linearizability::verdict::Verdict;
+use rashomon_checker::internal::model::built_in::{Model, NilRead};
 
 use crate::consistency::hierarchy::{MODELS, definitions};
 use crate::scribe::{NODES, Op, history};
@@ -148,7 +153,7 @@ fn verdicts(ops: &[Op], end: Option<u64>) -> (Vec<String>, Vec<String>) {
     if ops.iter().all(is_plain) {
         let model = Model::CasRegister { initial: Value::Nil, nil: NilRead::Absent };
         let verdict =
-            linearizability::check(&history, &model, &linearizability::Options::default());
+            linearizability::check(&history, &model, &rashomon_checker::Options::default());
         if let Verdict::Invalid(_) = verdict.expect("registers") {
             violated.push("linearizable".to_owned());
         }

@@ -1,7 +1,11 @@
 //! Tests chains of compare-and-sets that timed out, which random histories rarely contain.
 
-use rashomon_checker::consistency::{Guarantee, GuaranteeResult, Options, check};
-use rashomon_checker::history::{EventType, Value};
+use rashomon_checker::consistency::Guarantee;
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::consistency::check::check;
+use rashomon_checker::internal::consistency::options::Options;
+use rashomon_checker::internal::consistency::result::GuaranteeResult;
+use rashomon_checker::internal::history::event::EventType;
 
 use crate::scribe::{NODES, Op, history};
 

@@ -20,13 +20,16 @@ use std::time::Duration;
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use rashomon_checker::consistency::{Clocks, Guarantee, GuaranteeResult, Options, check};
-use rashomon_checker::history::{EventType, Value};
-
-use brute::Facts;
-use scribe::{NODES, Op, history};
+use rashomon_checker::consistency::{Clocks, Guarantee};
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::consistency::check::check;
+use rashomon_checker::internal::consistency::options::Options;
+use rashomon_checker::internal::consistency::result::GuaranteeResult;
+use rashomon_checker::internal::history::event::EventType;
 
 use crate::thorough::cases;
+use brute::Facts;
+use scribe::{NODES, Op, history};
 
 /// Number of random histories of each kind.
 const CASES: u64 = cases(40_000);

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use rashomon_checker::History;
-use rashomon_checker::consistency::FINAL_READS;
-use rashomon_checker::history::{Event, EventType, Process, Value};
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::consistency::objects::FINAL_READS;
+use rashomon_checker::internal::history::event::{Event, EventType, Process};
 
 /// One operation; times are in nanoseconds.
 #[derive(Clone, Debug)]

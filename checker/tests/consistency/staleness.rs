@@ -3,12 +3,12 @@
 
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
-use rashomon_checker::consistency::{Options, staleness};
-use rashomon_checker::history::EventType;
+use rashomon_checker::internal::consistency::options::Options;
+use rashomon_checker::internal::consistency::staleness::staleness;
+use rashomon_checker::internal::history::event::EventType;
 
-use crate::consistency::CASES;
 use crate::consistency::figures::parse;
-use crate::consistency::random_history;
+use crate::consistency::{CASES, random_history};
 use crate::scribe::{Op, history};
 
 /// Returns the staleness of `read` by definition, in versions and in nanoseconds.

@@ -6,8 +6,12 @@ use std::time::Duration;
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use rashomon_checker::consistency::{Clocks, Guarantee, GuaranteeResult, Options, check};
-use rashomon_checker::history::{EventType, Value};
+use rashomon_checker::consistency::{Clocks, Guarantee};
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::consistency::check::check;
+use rashomon_checker::internal::consistency::options::Options;
+use rashomon_checker::internal::consistency::result::GuaranteeResult;
+use rashomon_checker::internal::history::event::EventType;
 
 use crate::scribe::{NODES, Op, history};
 

@@ -2,11 +2,14 @@
 
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
-use rashomon_checker::consistency::{
-    Clocks, Guarantee, GuaranteeResult, Options, check, staleness,
-};
-use rashomon_checker::history::{EventType, Value};
-use rashomon_checker::model::Model;
+use rashomon_checker::consistency::{Clocks, Guarantee};
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::consistency::check::check;
+use rashomon_checker::internal::consistency::options::Options;
+use rashomon_checker::internal::consistency::result::GuaranteeResult;
+use rashomon_checker::internal::consistency::staleness::staleness;
+use rashomon_checker::internal::history::event::EventType;
+use rashomon_checker::internal::model::built_in::Model;
 
 use super::hierarchy::{MODELS, generator};
 use super::random_history;

@@ -1,8 +1,11 @@
 //! Example histories in every format, both valid and malformed.
 
-use rashomon_checker::history::{
-    Event, EventType, Format, Process, ReadOptions, Recording, Value, Warning, jsonl, read_bytes,
-    read_bytes_with, read_file,
+use rashomon_checker::history::{Format, Value};
+use rashomon_checker::internal::history::error::Warning;
+use rashomon_checker::internal::history::event::{Event, EventType, Process};
+use rashomon_checker::internal::history::formats::jsonl;
+use rashomon_checker::internal::history::read::{
+    ReadOptions, Recording, read_bytes, read_bytes_with, read_file,
 };
 
 #[test]

@@ -3,9 +3,11 @@
 
 use std::fmt::Write;
 
-use rashomon_checker::history::{
-    Event, Format, History, ReadOptions, Value, Warning, load_reader, read_bytes,
-};
+use rashomon_checker::History;
+use rashomon_checker::history::{Format, Value};
+use rashomon_checker::internal::history::error::Warning;
+use rashomon_checker::internal::history::event::Event;
+use rashomon_checker::internal::history::read::{ReadOptions, load_reader, read_bytes};
 
 /// Number of events. With 1,000 bytes of padding each, the file is larger than any reader parses in
 /// one batch.

@@ -5,10 +5,11 @@ use std::collections::HashMap;
 
 use proptest::collection::vec;
 use proptest::prelude::*;
-use rashomon_checker::history::{
-    Event, EventType, Format, History, NEVER, Outcome, Place, Process, ReadOptions, Share, Value,
-    load_reader, read_bytes_with,
-};
+use rashomon_checker::History;
+use rashomon_checker::history::{Format, Share, Value};
+use rashomon_checker::internal::history::event::{Event, EventType, Process};
+use rashomon_checker::internal::history::operation::{NEVER, Outcome, Place};
+use rashomon_checker::internal::history::read::{ReadOptions, load_reader, read_bytes_with};
 
 use crate::formats::strategies::{
     config, edn_history, edn_value, history, mutated, mutations, written,

@@ -3,8 +3,10 @@
 
 use proptest::collection::vec;
 use proptest::prelude::*;
-use rashomon_checker::history::{
-    Format, ReadOptions, Recording, Value, Warning, read_bytes, read_bytes_with,
+use rashomon_checker::history::{Format, Value};
+use rashomon_checker::internal::history::error::Warning;
+use rashomon_checker::internal::history::read::{
+    ReadOptions, Recording, read_bytes, read_bytes_with,
 };
 
 use crate::formats::strategies::{

@@ -4,10 +4,12 @@ use std::fs::OpenOptions;
 
 use proptest::collection::vec;
 use proptest::prelude::*;
-use rashomon_checker::history::{
-    Event, EventType, Format, History, Problem, Process, ReadOptions, Value, Warning, load_file,
-    rash, read_bytes, read_file,
-};
+use rashomon_checker::History;
+use rashomon_checker::history::{Format, Value};
+use rashomon_checker::internal::history::error::{Problem, Warning};
+use rashomon_checker::internal::history::event::{Event, EventType, Process};
+use rashomon_checker::internal::history::formats::rash::writer::Writer;
+use rashomon_checker::internal::history::read::{ReadOptions, load_file, read_bytes, read_file};
 
 use crate::formats::loading::check_both_ways;
 use crate::formats::strategies::{config, event, file_warnings, history, mutated, mutations};
@@ -21,7 +23,7 @@ fn blocks() -> impl Strategy<Value = Blocks> {
 
 /// Returns the bytes of a file, and the end offsets of its header and of each block.
 fn file(blocks: &[Vec<Event>]) -> (Vec<u8>, Vec<usize>) {
-    let mut writer = rash::Writer::new(Vec::new()).unwrap();
+    let mut writer = Writer::new(Vec::new()).unwrap();
     for block in blocks {
         block.iter().for_each(|event| writer.write_event(event).unwrap());
         writer.end_block().unwrap();
@@ -128,7 +130,7 @@ proptest! {
         let path = directory.path().join("history.rash");
         std::fs::write(&path, &bytes[..length]).unwrap();
         let file = OpenOptions::new().read(true).write(true).open(&path).unwrap();
-        let (mut writer, torn) = rash::Writer::append(file).unwrap();
+        let (mut writer, torn) = Writer::append(file).unwrap();
         prop_assert_eq!(torn, (length - ends[whole]) as u64);
         more.iter().for_each(|event| writer.write_event(event).unwrap());
         writer.finish().unwrap();
@@ -200,7 +202,7 @@ fn errors_describe_the_corruption() {
     let path = directory.path().join("history.rash");
     std::fs::write(&path, "{\"process\":0}\n").unwrap();
     let file = OpenOptions::new().read(true).write(true).open(&path).unwrap();
-    let error = rash::Writer::append(file).unwrap_err();
+    let error = Writer::append(file).unwrap_err();
     assert_eq!(error.kind(), std::io::ErrorKind::InvalidData);
     assert_eq!(std::fs::read(&path).unwrap(), b"{\"process\":0}\n", "the file is unchanged");
 }
@@ -209,7 +211,7 @@ fn errors_describe_the_corruption() {
 fn values_too_deep_to_be_read_are_not_written() {
     let deep = |lists: usize| (0..lists).fold(Value::Nil, |inner, _| Value::list([inner]));
     let write = |value: Value| {
-        let mut writer = rash::Writer::new(Vec::new()).unwrap();
+        let mut writer = Writer::new(Vec::new()).unwrap();
         writer.write_event(&Event { value, ..event_of(1) })?;
         writer.finish()
     };
@@ -223,7 +225,7 @@ fn values_too_deep_to_be_read_are_not_written() {
 #[ignore = "gate"]
 fn a_file_with_many_blocks_is_read_correctly() {
     let events: Vec<Event> = (0..400_000).map(nth_event).collect();
-    let mut writer = rash::Writer::new(Vec::new()).unwrap();
+    let mut writer = Writer::new(Vec::new()).unwrap();
     for event in &events {
         writer.write_event(event).unwrap();
         if event.index % 30_011 == 0 {

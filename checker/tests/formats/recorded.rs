@@ -1,6 +1,7 @@
 //! Reads histories recorded by other projects, from the directory that `RASHOMON_HISTORIES` names.
 
-use rashomon_checker::history::{EventType, Process, read_file};
+use rashomon_checker::internal::history::event::{Event, EventType, Process};
+use rashomon_checker::internal::history::read::read_file;
 
 /// A row of the index: the file, its format, and the number of client operations.
 struct IndexRow {
@@ -33,7 +34,7 @@ fn recorded_histories_match_their_index() {
         let recording = read_file(&directory.join(&file)).unwrap_or_else(|error| panic!("{error}"));
         assert_eq!(recording.format.as_str(), format, "{file}");
         assert_eq!(recording.warnings, [], "{file}");
-        let is_invocation = |event: &&rashomon_checker::history::Event| {
+        let is_invocation = |event: &&Event| {
             event.kind == EventType::Invoke && matches!(event.process, Process::Client(_))
         };
         let invoked = recording.events.iter().filter(is_invocation);

@@ -3,9 +3,9 @@
 use std::fs;
 use std::process::Command;
 
+use rashomon_checker::Spec;
 use rashomon_checker::VerdictKind::{self, Unknown, Valid, Violation};
-use rashomon_checker::verdict::CheckError;
-use rashomon_checker::{Report, Spec};
+use rashomon_checker::verdict::{CheckError, Report};
 use serde_json::{Value as Json, json};
 
 /// Checks sequential operations, given as `process type f argument result` and separated by

@@ -3,11 +3,15 @@
 
 use std::io::{self, Read};
 
-use rashomon_checker::history::{
-    LoadError, Loaded, Problem, ReadOptions, Value, Warning, load_mapped, load_reader,
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::history::error::{Problem, Warning};
+use rashomon_checker::internal::history::read::{
+    LoadError, Loaded, ReadOptions, load_mapped, load_reader,
 };
-use rashomon_checker::verdict::VerdictKind;
-use rashomon_checker::{Spec, transactions};
+use rashomon_checker::internal::transactions::check::check;
+use rashomon_checker::internal::transactions::input::read::read_bytes;
+use rashomon_checker::internal::transactions::report;
+use rashomon_checker::{Spec, VerdictKind};
 
 const JSON: &str = r#"{"time":1000,"process":0,"type":"invoke","f":"write","key":"é😀","value":5}
 {"time":2000,"process":0,"type":"ok","f":"write","key":"é😀","value":5}
@@ -228,10 +232,8 @@ fn jepsen_logs_may_have_long_errors_and_a_new_logger() {
 fn transactions_are_read_like_other_histories() {
     let text = "{:process 0 :type :invoke :f :txn :value [[:w 1 5] [:r 1 nil]]}\n\
                 {:process 0 :type :ok :f :txn :value [[:w 1 5] [:r 1 5]]}\n";
-    let read = |text: &str| transactions::read_bytes(text.as_bytes(), "h");
-    let report = |text: &str| {
-        transactions::check(&read(text).unwrap(), &transactions::Options::default()).to_string()
-    };
+    let read = |text: &str| read_bytes(text.as_bytes(), "h");
+    let report = |text: &str| check(&read(text).unwrap(), &report::Options::default()).to_string();
     let bare = text.replace(":process 0 ", "").replace(":f :txn ", "");
     for other in [text.replace("r 1 5", "r 1.0 5e0"), text.replace(":w", ":W"), bare] {
         assert_eq!(report(&other), report(text), "{other}");
@@ -389,7 +391,9 @@ mod compressed {
     use std::io::Write;
 
     use flate2::{Compression, write::GzEncoder};
-    use rashomon_checker::history::read_bytes;
+    use rashomon_checker::Spec;
+    use rashomon_checker::internal::history::error::Warning;
+    use rashomon_checker::internal::history::read::read_bytes;
     use ruzstd::encoding::{CompressionLevel, compress_to_vec};
 
     use super::*;

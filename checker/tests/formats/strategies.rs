@@ -6,10 +6,11 @@ use std::fmt::Write;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
-use rashomon_checker::history::{
-    Event, EventType, Format, Process, ReadOptions, Recording, Value, Warning, jsonl,
-    read_bytes_with,
-};
+use rashomon_checker::history::{Format, Value};
+use rashomon_checker::internal::history::error::Warning;
+use rashomon_checker::internal::history::event::{Event, EventType, Process};
+use rashomon_checker::internal::history::formats::jsonl;
+use rashomon_checker::internal::history::read::{ReadOptions, Recording, read_bytes_with};
 
 /// Returns a configuration with `all` cases in the slow tier, and otherwise a tenth of them.
 pub(crate) fn config(all: u32) -> ProptestConfig {

@@ -2,10 +2,11 @@
 
 use proptest::collection::vec;
 use proptest::prelude::*;
-use rashomon_checker::history::{
-    Event, EventType, Format, Process, ReadError, ReadOptions, Value, Writer, read_bytes_with,
-    visit_file,
-};
+use rashomon_checker::history::{Format, Value};
+use rashomon_checker::internal::history::error::ReadError;
+use rashomon_checker::internal::history::event::{Event, EventType, Process};
+use rashomon_checker::internal::history::read::{ReadOptions, read_bytes_with, visit_file};
+use rashomon_checker::internal::history::write::Writer;
 
 use crate::formats::strategies::{config, edn_value, event, history, read_unkeyed, without_lines};
 

@@ -3,11 +3,12 @@
 use std::collections::HashSet;
 
 use rashomon_checker::VerdictKind;
-use rashomon_checker::collections::Collection;
 use rashomon_checker::consistency::Guarantee;
-use rashomon_checker::model::Model;
-use rashomon_checker::transactions::{ElleLevel, Level};
-use rashomon_checker::verdict::subject::Transactions;
+use rashomon_checker::internal::collections::Collection;
+use rashomon_checker::internal::model::built_in::Model;
+use rashomon_checker::internal::transactions::elle_models::ElleLevel;
+use rashomon_checker::internal::verdict::input::subject::Transactions;
+use rashomon_checker::verdict::Level;
 
 use super::cases::Enumeration;
 use super::cell::{Requirement, Variation};

@@ -1,7 +1,7 @@
 //! Long histories are decided under the weaker guarantees, and explained by a few operations.
 
-use rashomon_checker::linearizability::Options;
-use rashomon_checker::{Report, VerdictKind};
+use rashomon_checker::verdict::Report;
+use rashomon_checker::{Options, VerdictKind};
 
 use super::cases::Enumeration;
 

@@ -7,12 +7,23 @@ use std::time::Duration;
 
 use rand::{RngExt, SeedableRng, seq::SliceRandom};
 use rand_chacha::ChaCha8Rng;
-use rashomon_checker::history::{Event, EventType, HistoryError, NEVER, OpId, Process, Value};
-use rashomon_checker::linearizability::{
-    Engine, Options, Resource, Verdict, Witness, brute, certify, check, examine,
-};
-use rashomon_checker::model::{Model, ModelError, Part, Specification, Visitor};
-use rashomon_checker::{Bound, History};
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::engines::brute;
+use rashomon_checker::internal::engines::witness::{Witness, certify};
+use rashomon_checker::internal::history::event::{Event, EventType, Process};
+use rashomon_checker::internal::history::operation::{NEVER, OpId};
+use rashomon_checker::internal::history::pairing::HistoryError;
+use rashomon_checker::internal::linearizability::verdict::{Bound, Verdict};
+use rashomon_checker::internal::linearizability::{check, examine};
+use rashomon_checker::internal::model::budget::Resource;
+use rashomon_checker::internal::model::built_in::Model;
+use rashomon_checker::internal::model::problem::Engine;
+use rashomon_checker::internal::model::{Call, ModelError, Part, Specification, Visitor};
+use rashomon_checker::{History, Options};
+
+use crate::support;
+use crate::support::WORKLOADS;
+use EventType::{Fail, Info, Invoke, Ok as Done};
 
 fn event(line: u32, process: u64, kind: EventType, f: &str, value: Value) -> Event {
     Event {
@@ -28,11 +39,6 @@ fn event(line: u32, process: u64, kind: EventType, f: &str, value: Value) -> Eve
         line,
     }
 }
-
-use EventType::{Fail, Info, Invoke, Ok as Done};
-
-use crate::support;
-use crate::support::WORKLOADS;
 
 /// After a redirect, the responding node differs from the node that received the request.
 #[test]
@@ -163,7 +169,7 @@ fn failed_operations_and_named_events_stay_visible() {
     assert_eq!(history.named_events(), [faults]);
     let outcomes: Vec<_> =
         history.operations().map(|op| (op.outcome(), op.ret() == NEVER)).collect();
-    use rashomon_checker::history::Outcome;
+    use rashomon_checker::internal::history::operation::Outcome;
     assert_eq!(outcomes, [(Outcome::Fail, false), (Outcome::Info, true)]);
 }
 
@@ -364,7 +370,7 @@ impl Visitor for WitnessOracle<'_> {
             let calls = || part.calls.iter();
             let own_calls = self.order.iter().filter_map(|id| calls().find(|call| call.id == *id));
             let step = |state: S::State, call: &_| {
-                let call: &rashomon_checker::model::Call<S::Operation> = call;
+                let call: &Call<S::Operation> = call;
                 part.specification.step(&state, &call.operation)
             };
             let complete = calls().all(|call| call.ret == NEVER || self.order.contains(&call.id));

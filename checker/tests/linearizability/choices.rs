@@ -5,9 +5,18 @@ use std::collections::VecDeque;
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use rashomon_checker::history::{Event, EventType, Process, Value};
-use rashomon_checker::linearizability::{Engine, Limit, Options, Verdict, brute, certify, check};
-use rashomon_checker::{Cause, Explanation, History, Model};
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::engines::brute;
+use rashomon_checker::internal::engines::witness::certify;
+use rashomon_checker::internal::explain::Explanation;
+use rashomon_checker::internal::history::event::{Event, EventType, Process};
+use rashomon_checker::internal::linearizability::check;
+use rashomon_checker::internal::linearizability::verdict::Verdict;
+use rashomon_checker::internal::model::built_in::Model;
+use rashomon_checker::internal::model::cause::Cause;
+use rashomon_checker::internal::model::problem::Engine;
+use rashomon_checker::verdict::Limit;
+use rashomon_checker::{History, Options};
 
 use crate::judge::{hold, rule};
 use crate::thorough::cases;

@@ -7,9 +7,13 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use rashomon_checker::history::{History, Place, read_file};
-use rashomon_checker::linearizability::{Options, Verdict, certify, check};
-use rashomon_checker::model::Model;
+use rashomon_checker::internal::engines::witness::certify;
+use rashomon_checker::internal::history::operation::Place;
+use rashomon_checker::internal::history::read::read_file;
+use rashomon_checker::internal::linearizability::check;
+use rashomon_checker::internal::linearizability::verdict::Verdict;
+use rashomon_checker::internal::model::built_in::Model;
+use rashomon_checker::{History, Options};
 
 struct IndexRow {
     file: PathBuf,

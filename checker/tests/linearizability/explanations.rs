@@ -3,11 +3,16 @@
 
 use std::sync::Arc;
 
-use rashomon_checker::explain::{Cause, Explanation, Role, Step};
-use rashomon_checker::history::{Event, EventType, Process, Value};
-use rashomon_checker::linearizability::{Limit, Options, Verdict, check};
-use rashomon_checker::model::Model;
-use rashomon_checker::{History, linearizability};
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::explain::Explanation;
+use rashomon_checker::internal::explain::longest_order::Step;
+use rashomon_checker::internal::history::event::{Event, EventType, Process};
+use rashomon_checker::internal::linearizability::verdict::Verdict;
+use rashomon_checker::internal::linearizability::{self, check};
+use rashomon_checker::internal::model::built_in::Model;
+use rashomon_checker::internal::model::cause::{Cause, Role};
+use rashomon_checker::verdict::Limit;
+use rashomon_checker::{History, Options};
 
 /// Parses a history from lines of `process type function value`. Values are JSON.
 fn history(text: &str) -> History {

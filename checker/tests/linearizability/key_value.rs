@@ -4,9 +4,13 @@
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use rashomon_checker::history::{EventType, Value};
-use rashomon_checker::linearizability::{Engine, Options};
-use rashomon_checker::{History, Model, Spec, VerdictKind};
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::history::event::EventType;
+use rashomon_checker::internal::linearizability;
+use rashomon_checker::internal::linearizability::verdict::Verdict;
+use rashomon_checker::internal::model::built_in::Model;
+use rashomon_checker::internal::model::problem::Engine;
+use rashomon_checker::{History, Options, Spec, VerdictKind};
 
 use super::assert_matches_oracle;
 use crate::scribe::{NODES, Op, history};
@@ -136,11 +140,8 @@ fn a_long_history_of_any_subset_is_detected_and_decided() {
     for functions in subsets().filter(|functions| functions.len() > 2) {
         let history: History = history(&generate(&functions, 600, 0.0, 1), None);
         assert_eq!(Model::suggest(&history), Some(Model::Kv), "{functions:?}");
-        let verdict = rashomon_checker::check(&history, &Model::Kv, &Options::default()).unwrap();
-        assert!(
-            matches!(verdict, rashomon_checker::Verdict::Valid(_)),
-            "{functions:?}: {verdict:?}"
-        );
+        let verdict = linearizability::check(&history, &Model::Kv, &Options::default()).unwrap();
+        assert!(matches!(verdict, Verdict::Valid(_)), "{functions:?}: {verdict:?}");
     }
 }
 
@@ -172,7 +173,7 @@ fn sequential_consistency_is_verified_only_if_an_order_explains_every_refusal() 
 
 #[test]
 fn an_indeterminate_cas_from_a_value_that_was_never_written_explains_no_read() {
-    use rashomon_checker::consistency::{self, GuaranteeResult};
+    use rashomon_checker::internal::consistency::result::GuaranteeResult;
 
     let names = [
         "sequential",
@@ -184,8 +185,14 @@ fn an_indeterminate_cas_from_a_value_that_was_never_written_explains_no_read() {
         "regular",
     ];
     let guarantees = names.map(|name| name.parse().unwrap());
-    let options = consistency::Options::default();
-    let check = |ops: &[Op]| consistency::check(&history(ops, None), &guarantees, &options);
+    let options = rashomon_checker::internal::consistency::options::Options::default();
+    let check = |ops: &[Op]| {
+        rashomon_checker::internal::consistency::check::check(
+            &history(ops, None),
+            &guarantees,
+            &options,
+        )
+    };
     let mut violations = 0;
     for seed in 0..cases(10_000) {
         let mut ops = generate(&["get", "get", "put", "cas"], 6, 0.4, seed);
@@ -216,13 +223,17 @@ fn violated_guarantees(ops: &[Op]) -> Vec<String> {
 
 #[test]
 fn no_proof_against_a_weaker_guarantee_needs_a_tombstone() {
-    use rashomon_checker::consistency::{self, GuaranteeResult};
+    use rashomon_checker::internal::consistency::result::GuaranteeResult;
 
     let guarantees = ["regular", "causal", "read-your-writes"].map(|name| name.parse().unwrap());
     let mut proofs = 0;
     for seed in 0..cases(10_000) {
         let history = history(&generate(&["get", "put", "delete"], 16, 0.4, seed), None);
-        for row in consistency::check(&history, &guarantees, &consistency::Options::default()) {
+        for row in rashomon_checker::internal::consistency::check::check(
+            &history,
+            &guarantees,
+            &rashomon_checker::internal::consistency::options::Options::default(),
+        ) {
             let GuaranteeResult::Violated(violation) = row.finding else { continue };
             let mut results = violation.proof.iter().map(|id| history.operation(*id).output());
             assert!(

@@ -15,10 +15,14 @@ mod update_results;
 
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
-use rashomon_checker::History;
-use rashomon_checker::history::{NEVER, Value};
-use rashomon_checker::linearizability::{Engine, Limit, Options, brute, examine};
-use rashomon_checker::model::Model;
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::engines::brute;
+use rashomon_checker::internal::history::operation::NEVER;
+use rashomon_checker::internal::linearizability::examine;
+use rashomon_checker::internal::model::built_in::Model;
+use rashomon_checker::internal::model::problem::Engine;
+use rashomon_checker::verdict::Limit;
+use rashomon_checker::{History, Options};
 
 use crate::judge::{hold, rule};
 use crate::structures::{STRUCTURES, structure};

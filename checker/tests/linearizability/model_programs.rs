@@ -3,9 +3,8 @@
 use std::fs;
 use std::time::Duration;
 
-use rashomon_checker::linearizability::{Limit, Options};
-use rashomon_checker::model::ModelProgram;
-use rashomon_checker::{Report, Spec, VerdictKind};
+use rashomon_checker::verdict::{Limit, ModelProgram, Report};
+use rashomon_checker::{Options, Spec, VerdictKind};
 use rashomon_prerequisite::{Need, has};
 
 /// Checks one successful operation for each of `functions`, on the key that precedes any `-` in its

@@ -2,10 +2,16 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use rashomon_checker::history::{OpId, Value};
-use rashomon_checker::linearizability::{Limit, Options, Resource, Verdict, Witness};
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::engines::witness::Witness;
+use rashomon_checker::internal::history::operation::OpId;
+use rashomon_checker::internal::linearizability::check;
+use rashomon_checker::internal::linearizability::verdict::Verdict;
+use rashomon_checker::internal::model::budget::Resource;
+use rashomon_checker::internal::model::built_in::Model;
 use rashomon_checker::recorder::{Failure, Tested};
-use rashomon_checker::{Model, Recorder, SequentialModel, TypedHistory, check};
+use rashomon_checker::verdict::Limit;
+use rashomon_checker::{Options, Recorder, SequentialModel, TypedHistory};
 use serde::{Deserialize, Serialize};
 
 /// A register that several clients share.

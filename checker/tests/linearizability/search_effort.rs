@@ -5,8 +5,11 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use rashomon_checker::linearizability::{Limit, Options, Verdict};
-use rashomon_checker::{Cause, Recorder, Report, SequentialModel, Spec};
+use rashomon_checker::internal::linearizability::verdict::Verdict;
+use rashomon_checker::internal::model::cause::Cause;
+use rashomon_checker::internal::verdict::input::detect::ModelChoice;
+use rashomon_checker::verdict::{Limit, Report};
+use rashomon_checker::{Options, Recorder, SequentialModel, Spec};
 
 /// A list for each key. The model gives no other hints.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -91,7 +94,7 @@ fn check_transactions(overlap: usize, stale: Option<usize>) -> Report {
     let (limit, explanation_limit) = (Limit::Steps(10_000), Limit::Steps(10_000));
     let model = "multi-register(0=0, 1=0, 2=0, 3=0, 4=0)";
     Spec::new()
-        .model(model.parse::<rashomon_checker::verdict::ModelChoice>().unwrap())
+        .model(model.parse::<ModelChoice>().unwrap())
         .limits(Options { limit, explanation_limit, ..Options::default() })
         .certify(true)
         .check_reader(text.as_bytes(), "history")

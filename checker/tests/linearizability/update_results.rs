@@ -4,8 +4,13 @@
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use rashomon_checker::history::{EventType, Value};
-use rashomon_checker::{Model, Options, Report, Spec, Verdict, VerdictKind};
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::history::event::EventType;
+use rashomon_checker::internal::linearizability;
+use rashomon_checker::internal::linearizability::verdict::Verdict;
+use rashomon_checker::internal::model::built_in::Model;
+use rashomon_checker::verdict::Report;
+use rashomon_checker::{Options, Spec, VerdictKind};
 use serde_json::json;
 
 use crate::scribe::{NODES, Op, history};
@@ -117,7 +122,7 @@ fn a_history_is_valid_exactly_if_one_meaning_fits_throughout() {
             let report = check_as("kv", &ops);
             let case = format!("{style:?}, seed {seed}: {} {:?}", report.why(), report.reading);
             let verdict =
-                rashomon_checker::check(&history(&ops, None), &Model::Kv, &Options::default());
+                linearizability::check(&history(&ops, None), &Model::Kv, &Options::default());
             if matches!(verdict, Ok(Verdict::Invalid(_))) {
                 assert!(
                     !meanings.iter().any(fits) && report.verdict() != VerdictKind::Valid,
@@ -222,7 +227,7 @@ fn versions_and_lengths_are_not_taken_for_the_small_numbers_that_were_written() 
                 let is_clear = length == 200 && overlap == 1;
                 assert!(report.verdict() == VerdictKind::Valid || !is_clear, "{case}");
                 let verdict =
-                    rashomon_checker::check(&history(&ops, None), &Model::Kv, &Options::default());
+                    linearizability::check(&history(&ops, None), &Model::Kv, &Options::default());
                 assert!(matches!(verdict, Ok(Verdict::Valid(_))), "{case}");
             }
         }

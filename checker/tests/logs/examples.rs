@@ -1,7 +1,8 @@
 //! Small histories in the forms that users record, checked as `rashomon check` does.
 
+use rashomon_checker::Spec;
 use rashomon_checker::VerdictKind::{self, Unknown, Valid, Violation};
-use rashomon_checker::{Report, Spec};
+use rashomon_checker::verdict::Report;
 
 /// Returns an operation in EDN. `f` may be followed by further fields.
 fn op(process: u32, f: &str, input: &str, kind: &str, output: &str) -> String {

@@ -8,13 +8,12 @@ pub(crate) mod simulation;
 use std::collections::BTreeSet;
 
 use rashomon_checker::VerdictKind;
-use rashomon_checker::collections::{Collection, Property};
-use rashomon_checker::consistency::GuaranteeResult;
-use rashomon_checker::history::{ReadOptions, load_reader};
-
-use simulation::{End, Simulation};
+use rashomon_checker::internal::collections::{Collection, Property};
+use rashomon_checker::internal::consistency::result::GuaranteeResult;
+use rashomon_checker::internal::history::read::{ReadOptions, load_reader};
 
 use crate::thorough::cases;
+use simulation::{End, Simulation};
 
 /// Checks the history in `lines`, and returns the results for the required properties.
 fn check(lines: &[String]) -> Vec<Property> {

@@ -1,12 +1,12 @@
 //! Adapts the simulated collections and their oracles, and defines the remaining small checkers.
 
-use rashomon_checker::history::{EventType, Value};
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::history::event::EventType;
 
 use crate::collections::definitions::{bank, echo, lease, queue, set, unique_ids, watch};
 use crate::collections::support::{self, End, Sim, per_key, simulate_operations};
-use crate::mutation::logs;
-use crate::mutation::objects;
 use crate::mutation::recording::{CRASHED, each_key, op, with_false_as_failure};
+use crate::mutation::{logs, objects};
 use crate::scribe::Op;
 
 /// Generates a valid history of the collection called `name`.

@@ -6,8 +6,10 @@ use std::fmt::Write;
 use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use rashomon_checker::history::{EventType, Format, Process};
-use rashomon_checker::{Report, VerdictKind};
+use rashomon_checker::VerdictKind;
+use rashomon_checker::history::Format;
+use rashomon_checker::internal::history::event::{EventType, Process};
+use rashomon_checker::verdict::Report;
 
 use crate::mutation::mutants::mutations;
 use crate::mutation::recording::{SEEK, check, events, text, write};

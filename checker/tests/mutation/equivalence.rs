@@ -3,9 +3,10 @@
 use rand::SeedableRng;
 use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
-use rashomon_checker::history::{Event, EventType, Format, Process, Value};
-use rashomon_checker::verdict::CheckError;
-use rashomon_checker::{Report, Spec, VerdictKind};
+use rashomon_checker::history::{Format, Value};
+use rashomon_checker::internal::history::event::{Event, EventType, Process};
+use rashomon_checker::verdict::{CheckError, Report};
+use rashomon_checker::{Spec, VerdictKind};
 use serde_json::json;
 
 use crate::mutation::mutants::mutations;

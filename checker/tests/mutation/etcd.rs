@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
-use rashomon_checker::history::{EventType, Value};
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::history::event::EventType;
 use serde_json::{Value as Json, json};
 
 use crate::scribe::Op;

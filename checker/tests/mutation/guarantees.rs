@@ -2,8 +2,10 @@
 
 use rashomon_checker::History;
 use rashomon_checker::consistency::{Clocks, Guarantee};
-use rashomon_checker::history::{EventType, Value};
-use rashomon_checker::transactions::{self, Level};
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::history::event::EventType;
+use rashomon_checker::internal::transactions::input::history;
+use rashomon_checker::verdict::Level;
 
 use crate::consistency::brute::Facts;
 use crate::consistency::hierarchy::definitions as hierarchy;
@@ -60,7 +62,7 @@ pub(crate) fn is_isolated([necessary, sufficient]: [Level; 2], ops: &[Op]) -> Op
     (is_unique && !(has_lists && has_registers)).then_some(())?;
     // The events are listed by operation, because the times of one process may overlap.
     let history = History::from_events(&Vec::from_iter(ops.chunks(1).flat_map(events))).ok()?;
-    let history = transactions::History::from_operations(&history).ok()?;
+    let history = history::History::from_operations(&history).ok()?;
     if txn_oracle::satisfies(&history, sufficient) {
         return Some(true);
     }

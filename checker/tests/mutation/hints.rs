@@ -2,7 +2,8 @@
 
 use rashomon_checker::consistency::Guarantee;
 use rashomon_checker::history::Value;
-use rashomon_checker::{Model, Spec, VerdictKind};
+use rashomon_checker::internal::model::built_in::Model;
+use rashomon_checker::{Spec, VerdictKind};
 
 use crate::mutation::recording::check;
 use crate::mutation::subjects::{self, Subject, spec};

@@ -1,14 +1,14 @@
 //! Adapts the simulated log and its oracle.
 
 use rashomon_checker::VerdictKind;
-use rashomon_checker::history::{EventType, Value};
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::history::event::EventType;
 
 use crate::collections::support;
-use crate::logs::oracle as log_oracle;
-use crate::logs::recording as log_recording;
 use crate::logs::simulation::{
     Action, End, KEYS, MESSAGES, OFFSETS, Operation, Record, Simulation, Step,
 };
+use crate::logs::{oracle as log_oracle, recording as log_recording};
 use crate::mutation::etcd::to_value;
 use crate::mutation::recording::{CRASHED, SEEK, op};
 use crate::scribe::Op;

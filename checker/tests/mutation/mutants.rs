@@ -1,6 +1,7 @@
 //! Changes one thing in a history. No mutation knows the model.
 
-use rashomon_checker::history::{EventType, Value};
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::history::event::EventType;
 
 use crate::mutation::recording::CRASHED;
 use crate::scribe::{NODES, Op};

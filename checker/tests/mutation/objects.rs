@@ -6,8 +6,9 @@ use std::collections::BTreeMap;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use rashomon_checker::Model;
-use rashomon_checker::history::{EventType, Value};
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::history::event::EventType;
+use rashomon_checker::internal::model::built_in::Model;
 
 use crate::mutation::etcd;
 use crate::mutation::recording::{CRASHED, FINAL, each_key, op, with_false_as_failure};

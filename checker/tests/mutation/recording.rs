@@ -1,10 +1,11 @@
 //! Converts operations to events, and checks them through [`Spec`].
 
-use rashomon_checker::History;
-use rashomon_checker::consistency::FINAL_READS;
-use rashomon_checker::history::{Event, EventType, Format, Process, Value, Writer};
-use rashomon_checker::verdict::CheckError;
-use rashomon_checker::{Report, Spec};
+use rashomon_checker::history::{Format, Value};
+use rashomon_checker::internal::consistency::objects::FINAL_READS;
+use rashomon_checker::internal::history::event::{Event, EventType, Process};
+use rashomon_checker::internal::history::write::Writer;
+use rashomon_checker::verdict::{CheckError, Report};
+use rashomon_checker::{History, Spec};
 
 use crate::scribe::{NODES, Op};
 

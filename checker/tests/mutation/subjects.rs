@@ -3,15 +3,15 @@
 //! The lists come from the checker's own lists of names. A new name therefore joins every test,
 //! and panics until it has a definition.
 
-use rashomon_checker::collections::Collection;
+use rashomon_checker::Spec;
 use rashomon_checker::consistency::Guarantee;
-use rashomon_checker::transactions::{ElleLevel, Level};
-use rashomon_checker::verdict::subject::Transactions;
-use rashomon_checker::{Model, Spec};
+use rashomon_checker::internal::collections::Collection;
+use rashomon_checker::internal::model::built_in::Model;
+use rashomon_checker::internal::transactions::elle_models::ElleLevel;
+use rashomon_checker::internal::verdict::input::subject::Transactions;
+use rashomon_checker::verdict::Level;
 
-use crate::mutation::collections;
-use crate::mutation::guarantees;
-use crate::mutation::objects;
+use crate::mutation::{collections, guarantees, objects};
 use crate::scribe::Op;
 
 type Oracle = dyn Fn(&[Op]) -> Option<bool>;

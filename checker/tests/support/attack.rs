@@ -6,13 +6,18 @@ use std::sync::Arc;
 use arbitrary::{Arbitrary, Result, Unstructured};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
-use rashomon_checker::History;
-use rashomon_checker::history::{
-    Event, EventType, Format, Mapping, Process, ReadOptions, Value, Writer, load_mapped,
-    load_reader, read_bytes_with, read_text,
+use rashomon_checker::history::{Format, Mapping, Value};
+use rashomon_checker::internal::engines::brute;
+use rashomon_checker::internal::history::event::{Event, EventType, Process};
+use rashomon_checker::internal::history::loading::decode::read_text;
+use rashomon_checker::internal::history::read::{
+    ReadOptions, load_mapped, load_reader, read_bytes_with,
 };
-use rashomon_checker::linearizability::{Engine, Options, brute, check};
-use rashomon_checker::model::Model;
+use rashomon_checker::internal::history::write::Writer;
+use rashomon_checker::internal::linearizability::check;
+use rashomon_checker::internal::model::built_in::Model;
+use rashomon_checker::internal::model::problem::Engine;
+use rashomon_checker::{History, Options};
 
 use crate::judge::{hold, rule};
 use crate::recording::{Operation, events};

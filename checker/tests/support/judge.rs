@@ -1,11 +1,18 @@
 //! Compares the result of a check with a brute-force oracle: the verdict, the first operation that
 //! cannot be linearized, the witness, the proof and the minimal counterexample.
 
-use rashomon_checker::explain::Role;
-use rashomon_checker::history::{NEVER, OpId};
-use rashomon_checker::linearizability::{Limit, Options, Resource, Verdict, brute, certify, check};
-use rashomon_checker::model::{Call, Model, Part, Specification, Visitor};
-use rashomon_checker::{Cause, Explanation, History};
+use rashomon_checker::internal::engines::brute;
+use rashomon_checker::internal::engines::witness::certify;
+use rashomon_checker::internal::explain::Explanation;
+use rashomon_checker::internal::history::operation::{NEVER, OpId};
+use rashomon_checker::internal::linearizability::check;
+use rashomon_checker::internal::linearizability::verdict::Verdict;
+use rashomon_checker::internal::model::budget::Resource;
+use rashomon_checker::internal::model::built_in::Model;
+use rashomon_checker::internal::model::cause::{Cause, Role};
+use rashomon_checker::internal::model::{Call, Part, Specification, Visitor};
+use rashomon_checker::verdict::Limit;
+use rashomon_checker::{History, Options};
 
 /// Visitor that decides linearizability by brute force.
 struct Oracle;

@@ -6,9 +6,10 @@ use std::sync::Arc;
 
 use rand::{Rng, RngExt, SeedableRng, seq::SliceRandom};
 use rand_chacha::ChaCha8Rng;
-use rashomon_checker::history::OpId;
-use rashomon_checker::linearizability::{Options, Verdict};
-use rashomon_checker::{Explanation, Recorder, SequentialModel, TypedHistory};
+use rashomon_checker::internal::explain::Explanation;
+use rashomon_checker::internal::history::operation::OpId;
+use rashomon_checker::internal::linearizability::verdict::Verdict;
+use rashomon_checker::{Options, Recorder, SequentialModel, TypedHistory};
 
 /// Maximum number of operations in a history.
 const MAX_OPERATIONS: usize = 6;

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
-use rashomon_checker::history::{Event, EventType, Process, Value};
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::history::event::{Event, EventType, Process};
 
 /// A generated operation, with its outcome and its interval.
 #[derive(Clone, Debug)]

@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use rand::{Rng, RngExt, SeedableRng, seq::SliceRandom};
 use rand_chacha::ChaCha8Rng;
 use rashomon_checker::History;
-use rashomon_checker::history::{Event, EventType, Process, Value};
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::history::event::{Event, EventType, Process};
 
 use crate::support::{Operation, events};
 

@@ -1,8 +1,12 @@
 //! Compares the transaction checker with the brute-force definitions.
 
-use rashomon_checker::transactions::{
-    Answer, History, Isolation, Level, Options, Report, check, read_bytes, verify,
-};
+use rashomon_checker::internal::transactions::check::check;
+use rashomon_checker::internal::transactions::input::history::History;
+use rashomon_checker::internal::transactions::input::read::read_bytes;
+use rashomon_checker::internal::transactions::level::Isolation;
+use rashomon_checker::internal::transactions::report::{Answer, Options, Report};
+use rashomon_checker::internal::verifier::transactions::verify;
+use rashomon_checker::verdict::Level;
 
 use crate::txn_oracle::{satisfies, satisfies_as_sets, satisfies_in_order};
 

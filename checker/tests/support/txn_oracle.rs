@@ -5,8 +5,11 @@
 
 use std::collections::HashMap;
 
-use rashomon_checker::history::{Outcome, Value};
-use rashomon_checker::transactions::{History, Isolation, Level, MicroOp, Order};
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::history::operation::Outcome;
+use rashomon_checker::internal::transactions::input::history::{History, MicroOp};
+use rashomon_checker::internal::transactions::level::{Isolation, Order};
+use rashomon_checker::verdict::Level;
 
 type Ops = Vec<MicroOp>;
 

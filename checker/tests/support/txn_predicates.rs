@@ -8,7 +8,8 @@
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use rashomon_checker::transactions::{Isolation, Level, Order};
+use rashomon_checker::internal::transactions::level::{Isolation, Order};
+use rashomon_checker::verdict::Level;
 
 /// The value of each key, or `None` if it is absent.
 type State = Vec<Option<i64>>;

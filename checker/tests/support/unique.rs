@@ -4,7 +4,8 @@
 use rand::{Rng, RngExt, SeedableRng, seq::SliceRandom};
 use rand_chacha::ChaCha8Rng;
 use rashomon_checker::History;
-use rashomon_checker::history::{EventType, Value};
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::history::event::EventType;
 
 use super::support::{Operation, events};
 

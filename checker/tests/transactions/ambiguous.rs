@@ -1,9 +1,13 @@
 //! Tests reads that several writes can explain: exact answers on small histories, and a cost that
 //! is linear on long ones.
 
-use rashomon_checker::transactions::{
-    Anomaly, Answer, Isolation, Level, Options, Order, Report, check, read_bytes, verify,
-};
+use rashomon_checker::internal::transactions::anomaly::Anomaly;
+use rashomon_checker::internal::transactions::check::check;
+use rashomon_checker::internal::transactions::input::read::read_bytes;
+use rashomon_checker::internal::transactions::level::{Isolation, Order};
+use rashomon_checker::internal::transactions::report::{Answer, Options, Report};
+use rashomon_checker::internal::verifier::transactions::verify;
+use rashomon_checker::verdict::Level;
 use serde_json::Value;
 
 use super::predicates::check_and_verify;

@@ -6,9 +6,12 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use rashomon_checker::transactions::{
-    Answer, Isolation, Level, Options, Order, check, read_file, verify,
-};
+use rashomon_checker::internal::transactions::check::check;
+use rashomon_checker::internal::transactions::input::read::read_file;
+use rashomon_checker::internal::transactions::level::{Isolation, Order};
+use rashomon_checker::internal::transactions::report::{Answer, Options};
+use rashomon_checker::internal::verifier::transactions::verify;
+use rashomon_checker::verdict::Level;
 
 /// Returns the level for an abbreviation used in the index.
 fn level(name: &str) -> Level {

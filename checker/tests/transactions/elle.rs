@@ -3,11 +3,15 @@
 use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use rashomon_checker::history::{Format, Writer, read_bytes};
-use rashomon_checker::transactions::{ElleLevel, Isolation, Level};
-use rashomon_checker::verdict::ModelChoice;
-use rashomon_checker::verdict::isolation::weakest_level_forbidding;
-use rashomon_checker::{Report, Spec, VerdictKind};
+use rashomon_checker::history::Format;
+use rashomon_checker::internal::history::read::read_bytes;
+use rashomon_checker::internal::history::write::Writer;
+use rashomon_checker::internal::transactions::elle_models::ElleLevel;
+use rashomon_checker::internal::transactions::level::Isolation;
+use rashomon_checker::internal::verdict::check::isolation::weakest_level_forbidding;
+use rashomon_checker::internal::verdict::input::detect::ModelChoice;
+use rashomon_checker::verdict::{Level, Report};
+use rashomon_checker::{Spec, VerdictKind};
 
 /// Returns a history in which all `transactions` are concurrent, each in a session of its own.
 fn concurrent(transactions: &[impl AsRef<str>]) -> String {

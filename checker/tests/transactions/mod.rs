@@ -11,17 +11,21 @@ use proptest::prelude::{ProptestConfig, TestCaseError, prop_assert_eq, proptest}
 use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use rashomon_checker::history::read_bytes as read_events;
-use rashomon_checker::history::{History as Operations, Outcome, load_reader};
-use rashomon_checker::transactions::{
-    Anomaly, Answer, Dependency, History, Isolation, Level, Limit, Options, Report, Transaction,
-    Violation, check, read_bytes, verify,
-};
+use rashomon_checker::History as Operations;
+use rashomon_checker::internal::history::operation::Outcome;
+use rashomon_checker::internal::history::read::{load_reader, read_bytes as read_events};
+use rashomon_checker::internal::transactions::anomaly::Anomaly;
+use rashomon_checker::internal::transactions::check::check;
+use rashomon_checker::internal::transactions::input::history::{History, Transaction};
+use rashomon_checker::internal::transactions::input::read::read_bytes;
+use rashomon_checker::internal::transactions::level::{Isolation, Order};
+use rashomon_checker::internal::transactions::report::{Answer, Limit, Options, Report};
+use rashomon_checker::internal::transactions::violation::{Dependency, Violation};
+use rashomon_checker::internal::verifier::transactions::verify;
+use rashomon_checker::verdict::Level;
 
 use crate::thorough::cases;
-use crate::txn_cases;
-use crate::txn_compare;
-use crate::txn_store;
+use crate::{txn_cases, txn_compare, txn_store};
 
 proptest! {
     #![proptest_config(ProptestConfig { cases: cases(2_000) as u32, ..ProptestConfig::default() })]
@@ -143,9 +147,9 @@ fn check_and_verify(text: &str) -> Report {
 /// Returns the anomaly and the weakest violated level, ignoring session order and real time.
 fn anomaly(txns: &[&str]) -> (Anomaly, Isolation) {
     let report = check_and_verify(&sequential(txns));
-    let violated = Isolation::ALL.into_iter().find_map(|isolation| {
-        report.violation(Level::new(isolation, rashomon_checker::transactions::Order::Free))
-    });
+    let violated = Isolation::ALL
+        .into_iter()
+        .find_map(|isolation| report.violation(Level::new(isolation, Order::Free)));
     let violation = violated.unwrap_or_else(|| panic!("nothing is wrong with {txns:?}"));
     (violation.anomaly, violation.level.isolation)
 }
@@ -243,10 +247,7 @@ fn reading_an_aborted_write_is_a_violation() {
     let report = check_and_verify(text);
     let violation = report.first_violation().expect("a violation");
     assert_eq!(violation.anomaly, Anomaly::AbortedRead);
-    assert_eq!(
-        report.strongest(),
-        [Level::new(Isolation::ReadUncommitted, rashomon_checker::transactions::Order::RealTime)]
-    );
+    assert_eq!(report.strongest(), [Level::new(Isolation::ReadUncommitted, Order::RealTime)]);
 }
 
 #[test]

@@ -1,8 +1,11 @@
 //! Tests predicate reads, deletes and `init` against brute-force definitions of every level.
 
-use rashomon_checker::transactions::{
-    Answer, ElleLevel, Level, Options, Report, check, read_bytes, verify,
-};
+use rashomon_checker::internal::transactions::check::check;
+use rashomon_checker::internal::transactions::elle_models::ElleLevel;
+use rashomon_checker::internal::transactions::input::read::read_bytes;
+use rashomon_checker::internal::transactions::report::{Answer, Options, Report};
+use rashomon_checker::internal::verifier::transactions::verify;
+use rashomon_checker::verdict::Level;
 use rashomon_checker::{Spec, VerdictKind};
 
 use crate::thorough::cases;

@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use crate::operation::Operation;
 use crate::retry::Attempt;
-use crate::system::{BoxFuture, ClientProblem, SessionId};
+use crate::system::BoxFuture;
+use crate::system::client_state::ClientProblem;
+use crate::system::client_state::SessionId;
 use rashomon_nemesis::Node;
 
 use super::Endpoint;
@@ -71,7 +73,7 @@ pub trait Connection: Send {
 }
 
 /// The error of an attempt at an embedded node that is not running.
-pub const NODE_DOWN: &str = "the node is down";
+pub(crate) const NODE_DOWN: &str = "the node is down";
 /// The start of the error of a conditional write that was not sent, because its read failed.
 pub const NO_VERSION: &str = "the version could not be read";
 

@@ -67,6 +67,8 @@ impl LeaderClaims {
 
 #[cfg(test)]
 mod tests {
+    use rashomon_nemesis::Node;
+
     use super::*;
     use crate::client::NodeStatus;
 

@@ -1,41 +1,42 @@
 //! The client side of a store whose requests go to one node at a time: connections, status queries and
 //! retries. Databases, store files and embedded stores share it.
-#![doc(hidden)]
 #![expect(missing_debug_implementations, reason = "the handles hold trait objects")]
 
-mod connection;
+pub mod connection;
 mod leader_claims;
 mod quorum;
 #[cfg(target_os = "linux")]
 pub mod race;
 mod retrying;
-mod status;
+pub mod status;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::Duration;
 
-use crate::facts::MissingData;
-use crate::guarantees::Guarantees;
-use crate::plan::Plan;
-use crate::retry::Attempt;
-pub use crate::retry::NO_CONNECTION;
-use crate::run::FINAL_READERS;
-use crate::system::{
-    BoxFuture, Client, CommandEnvironment, Leader, Survivors, SystemError, Unsettled,
-};
-use crate::workload::{Generator, WorkloadName};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use rashomon_checker::consistency::{Guarantee, MISMATCH};
+use rashomon_checker::consistency::Guarantee;
+use rashomon_checker::internal::common::sort;
+use rashomon_checker::internal::consistency::objects::MISMATCH;
+use rashomon_checker::verdict::Guarantees;
 use rashomon_nemesis::Node;
 use tokio::time::Instant;
 
-pub use connection::{Connection, NO_VERSION, NODE_DOWN, SessionKind};
+use crate::facts::recovery::MissingData;
+use crate::plan::Plan;
+use crate::retry::Attempt;
+use crate::run::final_readers::FINAL_READERS;
+use crate::system::cluster_state::Survivors;
+use crate::system::command_environment::CommandEnvironment;
+use crate::system::{BoxFuture, Client, Leader, SystemError, Unsettled};
+use crate::workload::Generator;
+use crate::workload::name::WorkloadName;
+use connection::Connection;
 use leader_claims::LeaderClaims;
 use retrying::{RetryingClient, SessionUse};
-pub use status::{NotServing, StatusResult, answer_within};
+use status::{NotServing, StatusResult};
 
 /// The error text of an operation that timed out.
 pub const TIMEOUT: &str = "timeout";
@@ -72,7 +73,9 @@ pub fn outcome_without_response(may_have_taken_effect: bool, why: String) -> Att
 /// A node and the address at which it serves clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Endpoint {
+    /// The node.
     pub node: Node,
+    /// The address for its clients.
     pub address: SocketAddr,
 }
 
@@ -82,7 +85,9 @@ pub type Endpoints = Arc<[Endpoint]>;
 /// The target node of a custom fault, which is a fault that a store file defines.
 #[derive(Clone, Debug)]
 pub struct Target {
+    /// The node at which the fault is aimed.
     pub endpoint: Endpoint,
+    /// All nodes of the cluster.
     pub endpoints: Endpoints,
     /// The node's process id, or `None` if Rashomon did not start the node.
     pub pid: Option<u32>,
@@ -134,6 +139,7 @@ impl SharedMembership {
         self.update_list(|list| _ = list.hidden.remove(&node));
     }
 
+    /// Takes `node` off the list, so that clients no longer contact it.
     pub fn remove_node(&self, node: Node) {
         self.update_list(|list| list.endpoints = without_node(&list.endpoints, node).collect());
     }
@@ -146,7 +152,7 @@ impl SharedMembership {
 /// Returns `endpoints` with `endpoint` added, ordered by node number.
 fn with_endpoint(endpoints: &Endpoints, endpoint: Endpoint) -> Endpoints {
     let mut all: Vec<Endpoint> = without_node(endpoints, endpoint.node).chain([endpoint]).collect();
-    rashomon_checker::sort::by(&mut all, |endpoint| endpoint.node);
+    sort::by(&mut all, |endpoint| endpoint.node);
     all.into()
 }
 
@@ -318,7 +324,9 @@ enum StatusQuery {
 /// A handle for querying the nodes of a running cluster and creating its clients.
 #[derive(Clone)]
 pub struct ClusterHandle {
+    /// The database's protocol.
     pub api: Arc<dyn DatabaseApi>,
+    /// The current members, which the clients share.
     pub members: SharedMembership,
     leader_claims: Arc<Mutex<LeaderClaims>>,
     timeout: Duration,
@@ -333,6 +341,7 @@ pub struct ClusterHandle {
 }
 
 impl ClusterHandle {
+    /// Creates a handle for the nodes at `endpoints`, with the timeouts and workload of `plan`.
     pub fn new(api: Arc<dyn DatabaseApi>, endpoints: Endpoints, plan: &Plan) -> Self {
         let timeout = Duration::from_millis(plan.operation_timeout_ms);
         let internal =
@@ -361,6 +370,7 @@ impl ClusterHandle {
             .collect()
     }
 
+    /// Returns the addresses and variables with which the user's commands reach the cluster.
     pub fn command_environment(&self) -> CommandEnvironment {
         let addresses =
             self.members.client_endpoints().iter().map(|it| it.address.to_string()).collect();
@@ -596,6 +606,8 @@ fn recovery_fingerprint(statuses: &NodeStatuses) -> u64 {
 
 #[cfg(test)]
 mod tests {
+    use rashomon_nemesis::Node;
+
     use super::*;
 
     #[test]

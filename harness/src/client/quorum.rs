@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use rashomon_nemesis::Node;
 
-use super::StatusResult;
+use super::status::StatusResult;
 
 /// Time for which the remaining nodes may still answer once the result is known.
 pub(super) const GRACE_PERIOD: Duration = Duration::from_millis(30);
@@ -26,8 +26,11 @@ pub(super) fn shows_leader(answers: &BTreeMap<Node, StatusResult>, nodes: usize)
 
 #[cfg(test)]
 mod tests {
-    use super::super::{NodeStatus, NotServing};
+    use rashomon_nemesis::Node;
+
+    use super::super::NodeStatus;
     use super::*;
+    use crate::client::status::NotServing;
 
     #[test]
     fn only_a_majority_shows_the_leader() {

@@ -6,19 +6,20 @@
 
 use std::time::Duration;
 
-use crate::operation::{Answer, Operation, Outcome};
-use crate::plan::Plan;
-use crate::retry::{Attempt, Next, RETRY_DELAY, RetryState};
-use crate::system::{BoxFuture, Client, ClientProblem, ProblemEffect, SessionId};
 use rashomon_checker::consistency::Guarantee;
-use rashomon_checker::transactions::Order;
+use rashomon_checker::internal::transactions::level::Order;
 use rashomon_nemesis::Node;
 use tokio::time::Instant;
 
-use super::{
-    ClusterHandle, Connection, Endpoint, NO_CONNECTION, NO_VERSION, NODE_DOWN, SessionKind,
-    TIMEOUT, endpoint_or_next, highest_node_number,
-};
+use super::connection::{Connection, NO_VERSION, NODE_DOWN, SessionKind};
+use super::{ClusterHandle, Endpoint, TIMEOUT, endpoint_or_next, highest_node_number};
+use crate::operation::{Answer, Operation, Outcome};
+use crate::plan::Plan;
+use crate::retry::{Attempt, NO_CONNECTION, Next, RETRY_DELAY, RetryState};
+use crate::system::client_state::ClientProblem;
+use crate::system::client_state::ProblemEffect;
+use crate::system::client_state::SessionId;
+use crate::system::{BoxFuture, Client};
 
 /// Number of operations that a client sends to another node before it tries its own node again.
 const DETOUR_OPERATIONS: u32 = 10;
@@ -304,20 +305,24 @@ mod tests {
     use std::collections::BTreeMap;
     use std::sync::{Arc, Mutex};
 
-    use crate::system::SystemError;
     use rand::{RngExt, SeedableRng};
     use rand_chacha::ChaCha8Rng;
     use rashomon_checker::history::Value;
+    use rashomon_nemesis::Node;
 
     use super::super::{DatabaseApi, Endpoints, SharedMembership};
     use super::*;
+    use crate::client::connection::{NO_VERSION, NODE_DOWN, SessionKind};
+    use crate::client::status::{NotServing, StatusResult};
+    use crate::retry::NO_CONNECTION;
+    use crate::system::SystemError;
 
     /// A store that is never asked for anything, because the tests supply the connection.
     struct Store;
 
     impl DatabaseApi for Store {
-        fn status(&self, _: Endpoint) -> BoxFuture<'_, crate::client::StatusResult> {
-            Box::pin(async { Err(crate::client::NotServing::silent("unused")) })
+        fn status(&self, _: Endpoint) -> BoxFuture<'_, StatusResult> {
+            Box::pin(async { Err(NotServing::silent("unused")) })
         }
 
         fn connect(&self, _: Endpoint, _: &Endpoints) -> Result<Box<dyn Connection>, SystemError> {

@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
-use rashomon_nemesis::{Cluster, Node};
+use rashomon_nemesis::Node;
+use rashomon_nemesis::internal::language::nodes::Cluster;
 use tokio::task::AbortHandle;
 use tracing::Level;
 
@@ -11,7 +12,8 @@ use super::nodes::{NodeTask, Nodes, Target};
 use super::{Embedded, lock};
 use crate::client::{ADMIN_TIMEOUT, ClusterHandle};
 use crate::run::orders::{Member, Reply, Task};
-use crate::system::{BoxFuture, Leader, Membership, Unsuitable};
+use crate::system::cluster_state::Membership;
+use crate::system::{BoxFuture, Leader, Unsuitable};
 
 pub(super) const ADD: &str = "add";
 pub(super) const REMOVE: &str = "remove";

@@ -4,8 +4,10 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use rashomon_checker::verdict::{Finding, FindingKind};
-use rashomon_nemesis::{Links, Node, RuntimeSockets};
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
+use rashomon_nemesis::Node;
+use rashomon_nemesis::internal::inject::link::Links;
+use rashomon_nemesis::internal::os::runtime_sockets::RuntimeSockets;
 
 #[derive(Debug, Default)]
 pub(super) struct BypassDetector {

@@ -6,19 +6,13 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use crate::plan::Plan;
-use crate::run::orders::{Member, Reply, Task};
-use crate::run::run_dir::RunDir;
-use crate::streams::{Stream, stream};
-use crate::system::{
-    Applied, BoxFuture, Client, Cluster, Ended, Leader, Membership, SystemError, Unsettled,
-};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
-use rashomon_checker::verdict::{Finding, FindingKind};
-use rashomon_nemesis::{
-    Action, KeptFaults, LinkImpact, Links, Node, NodeFault, Part, RuntimeSockets, Shutdown,
-};
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
+use rashomon_nemesis::internal::inject::link::{LinkImpact, Links};
+use rashomon_nemesis::internal::language::fault::node_fault::KeptFaults;
+use rashomon_nemesis::internal::os::runtime_sockets::RuntimeSockets;
+use rashomon_nemesis::{Action, Node, NodeFault, Part, Shutdown};
 use tokio::task::JoinSet;
 
 use super::admin::Operator;
@@ -30,6 +24,12 @@ use super::runtime::NodeRuntime;
 use super::virtual_time::Simulation;
 use super::{Embedded, Setup, StartError, lock};
 use crate::client::{ClusterHandle, Endpoint};
+use crate::plan::Plan;
+use crate::plan::streams::{Stream, stream};
+use crate::run::orders::{Member, Reply, Task};
+use crate::run_files::run_dir::RunDir;
+use crate::system::cluster_state::Membership;
+use crate::system::{Applied, BoxFuture, Client, Cluster, Ended, Leader, SystemError, Unsettled};
 
 /// Time allowed for the first election.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(120);

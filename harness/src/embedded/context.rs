@@ -13,8 +13,9 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, Once, OnceLock, Weak};
 use std::time::Duration;
 
-use rashomon_checker::verdict::{Finding, FindingKind};
-use rashomon_nemesis::{Node, virtual_std};
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
+use rashomon_nemesis::Node;
+use rashomon_nemesis::internal::os::virtual_std;
 use tokio::sync::Notify;
 use tracing::Dispatch;
 use tracing::dispatcher::{self, DefaultGuard};

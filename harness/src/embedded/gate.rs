@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Condvar, Mutex, PoisonError};
 use std::time::Duration;
 
-use rashomon_nemesis::virtual_std::{self, WallClock};
+use rashomon_nemesis::internal::os::virtual_std::{self, WallClock};
 
 use super::lock;
 

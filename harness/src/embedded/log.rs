@@ -10,8 +10,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
-use crate::run::logs::TimedLog;
-use crate::run::run_dir::RunDir;
 use rashomon_nemesis::Node;
 use tracing::field::Field;
 use tracing::level_filters::LevelFilter;
@@ -20,6 +18,8 @@ use tracing_subscriber::filter::Targets;
 
 use super::lock;
 use super::virtual_time::Simulation;
+use crate::run_files::logs::TimedLog;
+use crate::run_files::run_dir::RunDir;
 
 /// The environment variable that selects the events.
 const VARIABLE: &str = "RUST_LOG";

@@ -21,7 +21,7 @@ mod network;
 mod nodes;
 mod runtime;
 mod session;
-mod tested;
+pub(crate) mod tested;
 mod turn;
 mod virtual_time;
 
@@ -33,23 +33,23 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use crate::guarantees::Guarantees;
-use crate::operation::Operation;
-use crate::plan::{Hosting, Plan};
-use crate::retry::Attempt;
-use crate::run::run_dir::RunDir;
-use crate::system::{
-    BoxFuture, Cluster, DEFAULT_ELECTION_TIME, Profile, Properties, System, SystemError, Unsuitable,
-};
+use rashomon_checker::verdict::Guarantees;
 use rashomon_nemesis::{FaultKind, FaultKinds, Node};
 
+use crate::operation::Operation;
+use crate::plan::Plan;
+use crate::plan::capabilities::Hosting;
+use crate::run_files::run_dir::RunDir;
+use crate::system::profile::Profile;
+use crate::system::properties::Properties;
+use crate::system::{BoxFuture, Cluster, DEFAULT_ELECTION_TIME, System, SystemError, Unsuitable};
 use cluster::EmbeddedCluster;
 use context::NodeContext;
 use log::Logging;
+
+pub use crate::retry::Attempt;
 pub use network::Network;
 pub use session::Session;
-#[doc(hidden)]
-pub use tested::{TestSettings, TestedStore};
 
 /// An error from starting a node, or from an admin action.
 pub type StartError = Box<dyn std::error::Error + Send + Sync>;

@@ -7,7 +7,8 @@ use std::{fmt, io};
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use rashomon_nemesis::{MessageLink, Node};
+use rashomon_nemesis::Node;
+use rashomon_nemesis::internal::inject::link::messages::MessageLink;
 use tokio::sync::oneshot;
 use tracing::Level;
 

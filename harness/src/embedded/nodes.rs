@@ -5,10 +5,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use crate::operation::Operation;
-use crate::retry::Attempt;
-use crate::system::{BoxFuture, SystemError};
-use rashomon_nemesis::{MessageLink, Node};
+use rashomon_nemesis::Node;
+use rashomon_nemesis::internal::inject::link::messages::MessageLink;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::task::{AbortHandle, JoinHandle};
@@ -18,11 +16,14 @@ use tracing::Level;
 use super::admin::Call;
 use super::context::NodeContext;
 use super::runtime::{Message, NodeRuntime};
-use super::{Embedded, Session, lock};
-use crate::client::{
-    Connection, DatabaseApi, Endpoint, Endpoints, NODE_DOWN, NodeStatus, NotServing, SessionKind,
-    StatusResult, TIMEOUT,
-};
+use super::session::Session;
+use super::{Embedded, lock};
+use crate::client::connection::{Connection, NODE_DOWN, SessionKind};
+use crate::client::status::{NotServing, StatusResult};
+use crate::client::{DatabaseApi, Endpoint, Endpoints, NodeStatus, TIMEOUT};
+use crate::operation::Operation;
+use crate::retry::Attempt;
+use crate::system::{BoxFuture, SystemError};
 
 /// The target of the log lines about operations.
 const LOG_TARGET: &str = "rashomon::client";

@@ -5,20 +5,20 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::judge::Judged;
-use crate::plan::{Hosting, Plan};
-use crate::run::live::{RunError, SharedRecorder};
-use crate::run::run_dir::RunDir;
-use crate::run::{Finished, Runner, RunnerError};
-use crate::system::{
-    BoxFuture, Cluster, Pace, Profile, Properties, System, SystemError, Unsuitable, VirtualRun,
-    VirtualTime,
-};
-
 use super::cluster::EmbeddedCluster;
 use super::log::Logging;
 use super::virtual_time::{Obstacle, Simulation};
 use super::{Embedded, InProcess};
+use crate::judge::Judged;
+use crate::live_run::live::{RunError, SharedRecorder};
+use crate::live_run::runner::{Finished, Runner, RunnerError};
+use crate::plan::Plan;
+use crate::plan::capabilities::Hosting;
+use crate::run_files::run_dir::RunDir;
+use crate::system::profile::Profile;
+use crate::system::properties::Properties;
+use crate::system::virtual_time::{Pace, VirtualRun, VirtualTime};
+use crate::system::{BoxFuture, Cluster, System, SystemError, Unsuitable};
 
 /// Returns the command that repeats the run of a plan.
 type Command = Arc<dyn Fn(&Plan) -> String + Send + Sync>;

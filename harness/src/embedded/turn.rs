@@ -14,7 +14,7 @@ use std::time::Duration;
 use futures_util::task::AtomicWaker;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use rashomon_nemesis::virtual_std;
+use rashomon_nemesis::internal::os::virtual_std;
 use tokio::runtime::{Builder, Runtime};
 
 use super::context::NodeContext;

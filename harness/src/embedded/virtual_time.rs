@@ -10,16 +10,17 @@ use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::system::Pace;
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use rashomon_checker::verdict::Finding;
-use rashomon_nemesis::{Action, Node, virtual_std};
+use rashomon_checker::internal::verdict::finding::Finding;
+use rashomon_nemesis::internal::os::virtual_std;
+use rashomon_nemesis::{Action, Node};
 use tokio::runtime::Builder;
 
 use super::lock;
 use super::log::NodeLog;
 use super::runtime::NodeRuntime;
 use super::turn::{TICK, Turns};
+use crate::system::virtual_time::Pace;
 
 /// The number of ticks for which [`Pace::RealAtFirst`] waits.
 const FIRST_TICKS: u32 = 500;

@@ -5,13 +5,13 @@ use std::process::ExitStatus;
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use rashomon_checker::verdict::VerdictKind;
+use rashomon_checker::VerdictKind;
 use regex::Regex;
 
 /// The words in the message of a crash which say that a graceful stop was in progress.
-pub const DURING_STOP: &str = " while it was being stopped";
+pub(crate) const DURING_STOP: &str = " while it was being stopped";
 /// Precedes the exit code in the message about a node that exited by itself.
-pub const WITH_STATUS: &str = "with status ";
+const WITH_STATUS: &str = "with status ";
 /// Precedes the output of a command in the details of a finding.
 pub const OUTPUT_HEADING: &str = "output:";
 

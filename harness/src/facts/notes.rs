@@ -7,7 +7,7 @@ const RESPONSE_PREFIX: &str = "response ";
 /// The start of a [`NoteKind::Caveat`].
 pub const CAVEAT_PREFIX: &str = "note: ";
 /// The start of the text of a [`NoteKind::NodeData`].
-pub const NODE_DATA_NOTE: &str = "the nodes' data is kept in nodes/*/data";
+pub(crate) const NODE_DATA_NOTE: &str = "the nodes' data is kept in nodes/*/data";
 /// The start of the text of a [`NoteKind::Services`].
 pub const SERVICES_NOTE: &str = "clients use";
 /// The start of the text of a [`NoteKind::Differences`].
@@ -196,9 +196,4 @@ impl<'a> Warning<'a> {
             _ => words(self.text) == words(other.text),
         }
     }
-}
-
-/// Returns whether `warning` [is about coverage](Warning::is_about_coverage).
-pub fn is_about_coverage(warning: &str) -> bool {
-    Warning::read(warning).is_about_coverage()
 }

@@ -1,17 +1,17 @@
-//! The facts in the reason why a cluster [has not recovered](crate::run::Recovery::missing).
+//! The facts in the reason why a cluster [has not recovered](crate::run::recovery::Recovery::missing).
 
 use std::fmt;
 
 use rashomon_nemesis::Node;
 
 /// The words after a node's name that say that the node answers, but has lost the test's data.
-pub const NO_LONGER_HAS: &str = "no longer has";
+const NO_LONGER_HAS: &str = "no longer has";
 /// The words after a node's name that say that the node has the data that another node has lost.
-pub const STILL_HAS_IT: &str = "still has it";
+const STILL_HAS_IT: &str = "still has it";
 
 /// Data of the test that a node has lost. Its text follows the name of that node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct MissingData<'a> {
+pub(crate) struct MissingData<'a> {
     /// The kind of object that is gone, such as `table`.
     pub what: &'a str,
     /// Another node that still has the data.
@@ -28,7 +28,7 @@ impl fmt::Display for MissingData<'_> {
 /// The kind of reason why a cluster has not recovered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum UnsettledKind {
-    /// A node has [lost data](MissingData), and no node is known to have it.
+    /// A node has lost data, and no node is known to have it.
     DataLost,
     /// A node has lost data that another node still has.
     ReplicaLost,
@@ -56,6 +56,6 @@ impl UnsettledKind {
 }
 
 /// Returns whether `why`, the reason for a failed recovery, is that a node has lost the test's data.
-pub fn reports_missing_data(why: &str) -> bool {
+fn reports_missing_data(why: &str) -> bool {
     why.split_once(' ').is_some_and(|(_node, reason)| reason.starts_with(NO_LONGER_HAS))
 }

@@ -2,10 +2,16 @@ use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 use std::time::Duration;
 
-use rashomon_checker::verdict::VerdictKind;
+use rashomon_checker::VerdictKind;
 use rashomon_nemesis::Node;
 
 use super::*;
+use crate::facts::faults::{Observed, describe_stack, describe_steps_left};
+use crate::facts::findings::{
+    ProcessExit, at_time, is_during_stop, mark_during_stop, stated_time, verdict_sentence,
+};
+use crate::facts::notes::{Note, NoteKind, Warning, WarningKind};
+use crate::facts::recovery::{MissingData, UnsettledKind};
 
 #[test]
 fn every_fact_is_read_back_from_any_sentence_around_it() {

@@ -2,18 +2,17 @@
 
 use std::{fs, io};
 
-use rashomon_checker::history::History;
+use rashomon_checker::{History, VerdictKind};
 use serde::{Deserialize, Serialize};
 
 use super::fault_kinds::{self, Kinds};
 use super::violation::{Violation, Waiver, symptoms};
-use crate::results::{Results, VerdictKind};
-use crate::run::run_dir::RunDir;
+use crate::results::Results;
+use crate::run_files::run_dir::RunDir;
 
 /// An anomaly that the system's documentation describes. It is shown to the user only if a run has
 /// a violation of the same kind.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct Caveat {
     symptom: Symptom,
     trigger: Option<Trigger>,
@@ -33,7 +32,6 @@ enum Symptom {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
-#[doc(hidden)]
 pub enum Trigger {
     /// A link between nodes failed.
     Partition,

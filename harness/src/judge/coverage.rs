@@ -3,20 +3,22 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use rashomon_checker::consistency::FINAL_READS;
-use rashomon_checker::history::{History, Outcome};
-use rashomon_nemesis::Cluster;
+use rashomon_checker::History;
+use rashomon_checker::internal::consistency::objects::FINAL_READS;
+use rashomon_checker::internal::history::operation::Outcome;
+use rashomon_nemesis::internal::language::nodes::Cluster;
 
-use crate::operation::observes_state;
+use crate::operation::functions::observes_state;
 use crate::plan::Plan;
-use crate::results::{Coverage, FunctionSummary, Latency};
+use crate::results::statistics::{Coverage, FunctionSummary, Latency};
 use crate::run::fault_log::{self, FaultSpan};
-use crate::run::{NodeNames, jepsen, nanoseconds};
+use crate::run::jepsen;
+use crate::run::machine::nanoseconds;
+use crate::run::node_names::NodeNames;
 use crate::text::figures::many;
-use crate::workload::commands::{Execution, Executions};
+use crate::workload::commands::executions::{Execution, Executions};
 
 /// Returns the faults and leaders that a history records, and how many operations the faults overlapped.
-#[doc(hidden)]
 pub fn coverage(history: &History) -> Coverage {
     let events = history.named_events();
     let mut faults = fault_log::faults(events);
@@ -41,13 +43,11 @@ pub fn coverage(history: &History) -> Coverage {
 
 impl Coverage {
     /// Returns the [faults](Self::faults) without the note of a sequence's remaining steps.
-    #[doc(hidden)]
     pub fn actual_faults(&self) -> impl Iterator<Item = &FaultSpan> + Clone {
         self.faults.iter().filter(|it| it.is_fault())
     }
 
     /// Returns the nodes' own names, if a fault has recorded them.
-    #[doc(hidden)]
     pub fn node_names(&self) -> NodeNames {
         let mut recorded = self.faults.iter().map(FaultSpan::node_names);
         recorded.find(|names| *names != NodeNames::default()).unwrap_or_default()
@@ -55,7 +55,6 @@ impl Coverage {
 
     /// Returns the number of leader changes during the workload, or `None` if no leader was observed.
     /// Later changes are ignored, because the final reads transfer leadership to each node in turn.
-    #[doc(hidden)]
     pub fn new_leaders(&self, workload_time: Duration) -> Option<usize> {
         let end = nanoseconds(workload_time);
         self.leaders.iter().filter(|leader| leader.time_ns <= end).count().checked_sub(1)
@@ -152,7 +151,6 @@ pub(super) fn overlaps_any(spans: &[(u64, u64)], from: u64, to: u64) -> bool {
 }
 
 /// Returns the outcome counts and latencies of each operation type, sorted by name.
-#[doc(hidden)]
 pub fn functions(history: &History) -> Vec<FunctionSummary> {
     let mut names: Vec<&str> = history.functions().collect();
     names.sort_unstable();

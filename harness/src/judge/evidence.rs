@@ -9,12 +9,16 @@
 
 use std::collections::BTreeMap;
 
-use rashomon_checker::collections::Collection;
-use rashomon_checker::history::{Event, History, Outcome, Process, Value};
-use rashomon_checker::verdict::{Finding, FindingKind, OutcomeCounter, Outcomes};
+use rashomon_checker::History;
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::collections::Collection;
+use rashomon_checker::internal::history::event::{Event, Process};
+use rashomon_checker::internal::history::operation::Outcome;
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
+use rashomon_checker::internal::verdict::outcomes::{OutcomeCounter, Outcomes};
 use rashomon_nemesis::{Action, FaultPlan};
 
-use crate::operation::{is_read, observes_state};
+use crate::operation::functions::{is_read, observes_state};
 use crate::plan::Plan;
 use crate::run::fault_log::{self, FaultSpan};
 

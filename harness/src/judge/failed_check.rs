@@ -1,14 +1,15 @@
 //! What is known of a violation that one of the user's tests, commands or assertions reported.
 
-use rashomon_checker::verdict::Finding;
+use rashomon_checker::internal::verdict::finding::Finding;
 use serde::{Deserialize, Serialize};
 
 use super::violation::{Violation, crash_key};
 use crate::logs::fatal::Fatal;
 use crate::logs::{errors, templates};
+use crate::workload::commands::executions::Executions;
 use crate::workload::commands::test_output::{FAILED_TEST, names_test};
-use crate::workload::commands::test_results::message_template;
-use crate::workload::commands::{Executions, FAILED_COMMAND, names_property};
+use crate::workload::commands::test_results::message::message_template;
+use crate::workload::commands::{FAILED_COMMAND, names_property};
 
 /// Number of lines at the end of the output that the log of a campaign or hunt keeps.
 const KEPT_LINES: usize = 20;

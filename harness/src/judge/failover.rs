@@ -2,17 +2,22 @@
 
 use std::time::Duration;
 
-use rashomon_checker::history::{History, Outcome};
+use rashomon_checker::History;
+use rashomon_checker::internal::history::operation::Outcome;
 use rashomon_nemesis::{FaultKind, Node};
 
 use super::warnings::shortest_outage_ns;
-use crate::facts::NoteKind;
-use crate::facts::WarningKind::MissedFailover;
+use crate::facts::notes::NoteKind;
+use crate::facts::notes::WarningKind::MissedFailover;
 use crate::operation::Operation;
-use crate::plan::{Hosting, Plan, Request};
+use crate::plan::Plan;
+use crate::plan::capabilities::Hosting;
+use crate::plan::request::Request;
 use crate::results::Results;
 use crate::run::failover::Failover;
-use crate::run::{NodeNames, longest_failover, nanoseconds};
+use crate::run::faults::pacing::longest_failover;
+use crate::run::machine::nanoseconds;
+use crate::run::node_names::NodeNames;
 use crate::system::System;
 use crate::text::figures::span;
 

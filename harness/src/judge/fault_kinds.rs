@@ -5,8 +5,8 @@
 
 use std::collections::BTreeSet;
 
-use rashomon_checker::history::History;
-use rashomon_nemesis::verbs;
+use rashomon_checker::History;
+use rashomon_nemesis::internal::language::verbs;
 
 use super::outage::majority_was_down;
 use crate::results::Results;

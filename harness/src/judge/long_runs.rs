@@ -1,6 +1,6 @@
 //! Builds the results of long runs whose history does not fit in memory.
 //!
-//! The verdict comes from [`rashomon_checker::online`] or [`ByKey`](super::ByKey). This module
+//! The verdict comes from [`online`](rashomon_checker::internal::online) or [`ByKey`](rashomon_checker::internal::verdict::stream::by_key::ByKey). This module
 //! computes the statistics from the event stream, and keeps the latest events for the report's
 //! timeline.
 
@@ -8,22 +8,28 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use hdrhistogram::Histogram;
-use rashomon_checker::consistency::FINAL_READS;
-use rashomon_checker::history::{Event, EventType, History, Process, Value};
-use rashomon_checker::verdict::{Findings, Report};
+use rashomon_checker::History;
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::consistency::objects::FINAL_READS;
+use rashomon_checker::internal::history::event::{Event, EventType, Process};
+use rashomon_checker::internal::verdict::error::EvaluationError;
+use rashomon_checker::internal::verdict::finding::Findings;
+use rashomon_checker::internal::verdict::stream::growing::StreamResult;
+use rashomon_checker::verdict::Report;
 
+use super::Judged;
+use super::check::{End, Scope, assemble_results};
 use super::coverage::{coverage, fault_intervals, overlaps_any};
 use super::evidence::Evidence;
-use super::{End, EvaluationError, Judged, Scope, StreamResult, assemble_results};
-use crate::operation::is_read;
+use crate::operation::functions::is_read;
 use crate::plan::Plan;
-use crate::results::{Coverage, FunctionSummary, Latency};
-use crate::run::{Recovery, fault_log};
+use crate::results::statistics::{Coverage, FunctionSummary, Latency};
+use crate::run::fault_log;
+use crate::run::recovery::Recovery;
 use crate::text::figures::count;
 
 /// A streaming summary of a history: statistics and the most recent events.
 #[derive(Debug, Default)]
-#[doc(hidden)]
 pub struct Digest {
     /// Maximum number of client events to keep.
     window: usize,
@@ -70,7 +76,7 @@ impl Digest {
     }
 
     /// Returns the number of completed operations.
-    pub fn operations(&self) -> usize {
+    pub(crate) fn operations(&self) -> usize {
         self.functions.values().map(|(it, _)| it.ok + it.fail + it.info).sum()
     }
 

@@ -5,8 +5,8 @@ use std::{fs, io};
 
 use serde::{Deserialize, Serialize};
 
-use crate::facts::WarningKind::BusyMachine;
-use crate::run::run_dir::RunDir;
+use crate::facts::notes::WarningKind::BusyMachine;
+use crate::run_files::run_dir::RunDir;
 use crate::text::figures::span;
 
 /// The delays from which the median, the 90th and the 99th percentile show a busy machine. The
@@ -59,6 +59,7 @@ impl MachineDelay {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::facts::notes::Warning;
 
     #[test]
     fn only_a_long_or_frequent_delay_is_a_warning() {
@@ -76,7 +77,7 @@ mod tests {
             assert_eq!(warning.is_some(), expected.is_some(), "{delay_ms:?}: {warning:?}");
             if let Some((warning, words)) = warning.zip(expected) {
                 assert!(warning.contains(words), "{warning}");
-                assert_eq!(crate::facts::Warning::read(&warning).kind, Some(BusyMachine));
+                assert_eq!(Warning::read(&warning).kind, Some(BusyMachine));
             }
         }
     }

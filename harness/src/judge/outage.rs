@@ -7,10 +7,12 @@
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
-use rashomon_checker::history::{History, Outcome};
+use rashomon_checker::History;
+use rashomon_checker::internal::history::operation::Outcome;
 use rashomon_nemesis::{Action, Node};
 
-use crate::results::{Coverage, Results};
+use crate::results::Results;
+use crate::results::statistics::Coverage;
 
 /// Returns whether more than half of the nodes were down at the same time.
 pub(super) fn majority_was_down(results: &Results, history: &History) -> bool {
@@ -73,7 +75,9 @@ fn first_service(coverage: &Coverage, history: &History, name: &str, restart: u6
 
 #[cfg(test)]
 mod tests {
-    use rashomon_checker::history::{Event, EventType, Process, Value};
+    use rashomon_checker::History;
+    use rashomon_checker::history::Value;
+    use rashomon_checker::internal::history::event::{Event, EventType, Process};
 
     use super::super::coverage::tests::coverage_with_fault;
     use super::*;

@@ -2,10 +2,11 @@
 
 use std::fmt;
 
-use rashomon_checker::verdict::{Finding, FindingKind};
+use rashomon_checker::VerdictKind;
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 use serde::{Deserialize, Serialize};
 
-use crate::results::{Results, VerdictKind};
+use crate::results::Results;
 
 /// Value of [`Signature::guarantee`] for a store that did not recover in time.
 const RECOVERY: &str = "recovery";
@@ -58,7 +59,6 @@ impl Signature {
 
     /// Returns the label of the invariant `name`. A name that needs no label, or belongs to a
     /// user-defined protocol, is returned unchanged.
-    #[doc(hidden)]
     pub fn invariant_label(name: &str) -> &str {
         match name {
             "sense" => "valid messages",

@@ -5,21 +5,23 @@
 
 use std::cmp::Reverse;
 
-use rashomon_checker::explain::Cause;
-use rashomon_checker::history::{Event, History};
-use rashomon_checker::transactions::Anomaly;
-use rashomon_checker::verdict::{Finding, FindingKind, guarantees};
+use rashomon_checker::internal::common::sort;
+use rashomon_checker::internal::history::event::Event;
+use rashomon_checker::internal::model::cause::Cause;
+use rashomon_checker::internal::transactions::anomaly::Anomaly;
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
+use rashomon_checker::internal::verdict::guarantees::{self, LINEARIZABLE, Row, Status};
+use rashomon_checker::{History, VerdictKind};
 use serde::{Deserialize, Serialize};
 
 use super::failed_check::FailedCheck;
 use super::fault_kinds::{self, Kinds};
 use super::signature::Signature;
-use crate::facts::{self, ProcessExit};
-use crate::guarantees::{LINEARIZABLE, Row, Status};
+use crate::facts::findings::{self, ProcessExit};
 use crate::logs::fatal::{Fatal, is_generic};
 use crate::logs::{errors, templates};
-use crate::results::{Results, VerdictKind};
-use crate::workload::commands::test_results::message_template;
+use crate::results::Results;
+use crate::workload::commands::test_results::message::message_template;
 
 /// The names of symptoms that several guarantees share.
 pub(crate) mod symptoms {
@@ -312,7 +314,7 @@ impl Violation {
 
     /// Returns whether a node crashed while it was being stopped gracefully.
     pub(crate) fn is_during_stop(&self) -> bool {
-        self.kind == FindingKind::Crash && facts::is_during_stop(&self.why)
+        self.kind == FindingKind::Crash && findings::is_during_stop(&self.why)
     }
 
     /// Returns whether one of the user's tests, commands or assertions has failed.
@@ -453,7 +455,7 @@ fn is_durability(row: &Row) -> bool {
 
 /// Sorts `all` by severity, removes repetitions, and marks the consequences of lost writes.
 pub(crate) fn without_consequences(mut all: Vec<Violation>) -> Vec<Violation> {
-    rashomon_checker::sort::by(&mut all, |violation| {
+    sort::by(&mut all, |violation| {
         (
             violation.waiver.is_some(),
             Reverse(violation.severity),
@@ -502,12 +504,13 @@ pub(crate) fn without_consequences(mut all: Vec<Violation>) -> Vec<Violation> {
 
 #[cfg(test)]
 mod tests {
-    use rashomon_checker::history::read_bytes;
+    use rashomon_checker::internal::history::read::read_bytes;
 
     use super::*;
-    use crate::judge::{Scope, judge_events};
+    use crate::judge::check::{Scope, judge_events};
     use crate::plan::Plan;
-    use crate::run::{Recovery, fault_log};
+    use crate::run::fault_log;
+    use crate::run::recovery::Recovery;
 
     #[test]
     fn a_loss_explains_a_stale_read_whether_or_not_the_clocks_are_stated() {

@@ -3,10 +3,13 @@
 
 use std::collections::BTreeSet;
 
-use rashomon_checker::history::{History, Outcome};
-use rashomon_nemesis::{Directive, FaultKind, FileFault, Schedule, verbs};
+use rashomon_checker::History;
+use rashomon_checker::internal::history::operation::Outcome;
+use rashomon_nemesis::internal::language::directive::Directive;
+use rashomon_nemesis::internal::language::verbs;
+use rashomon_nemesis::{FaultKind, FileFault, Schedule};
 
-use crate::facts::WarningKind::{
+use crate::facts::notes::WarningKind::{
     IneffectiveFaults, SkippedFinally, Unavailable, UnfinishedSequence, UntestedAssertions,
 };
 use crate::plan::Plan;
@@ -14,7 +17,7 @@ use crate::results::Results;
 use crate::run::failover::Failover;
 use crate::run::fault_log::FaultSpan;
 use crate::text::figures::{count, span};
-use crate::workload::commands::Properties;
+use crate::workload::commands::properties::Properties;
 
 /// A period without a successful operation is an outage if it lasts this many nanoseconds, and
 /// [`OUTAGE_OPERATIONS`] operations were due in it.
@@ -163,12 +166,12 @@ pub(super) fn unfinished_sequence(results: &Results) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use rashomon_checker::history::read_bytes;
+    use rashomon_checker::internal::history::read::read_bytes;
     use rashomon_nemesis::FaultPlan;
 
     use super::*;
-    use crate::judge::{Scope, judge_events};
-    use crate::run::Recovery;
+    use crate::judge::check::{Scope, judge_events};
+    use crate::run::recovery::Recovery;
 
     #[test]
     fn only_long_periods_without_a_success_are_outages() {

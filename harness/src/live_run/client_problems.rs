@@ -5,15 +5,18 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
-use rashomon_checker::verdict::{Finding, FindingKind};
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 
 use super::driver::FindingLog;
 use crate::plan::Plan;
-use crate::results::Remarks;
-use crate::run::{FINAL_READERS, Worker, nanoseconds};
+use crate::results::remarks::Remarks;
+use crate::run::clients::Worker;
+use crate::run::final_readers::FINAL_READERS;
+use crate::run::machine::nanoseconds;
 use crate::run_files::retraction::Retraction;
 use crate::run_files::run_dir::RunDir;
-use crate::system::{ClientProblem, ProblemEffect};
+use crate::system::client_state::ClientProblem;
+use crate::system::client_state::ProblemEffect;
 use crate::text::figures::many;
 
 /// The name of the finding that some outcomes were removed from the history.

@@ -4,21 +4,25 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rashomon_checker::history::Value;
-use rashomon_checker::text::truncate_after;
-use rashomon_checker::verdict::{Finding, FindingKind};
+use rashomon_checker::internal::common::text::truncate_after;
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 
 use super::client_problems::ClientProblems;
 use super::driver::{FindingLog, TaskResult};
 use super::live::{Tally, wait_until_set};
-use crate::facts::{at_time, is_mismatch};
+use crate::facts::findings::at_time;
+use crate::facts::is_mismatch;
 use crate::operation::{Answer, Operation, Outcome};
-use crate::run::{Input, NodeNames, Worker};
+use crate::run::clients::Worker;
+use crate::run::effects::Input;
+use crate::run::node_names::NodeNames;
 use crate::run_files::redaction::redact;
 use crate::run_files::transcript::{Purpose, Transcript};
-use crate::system::{Client, ClientProblem};
-use crate::workload::WorkloadName;
+use crate::system::Client;
+use crate::system::client_state::ClientProblem;
+use crate::workload::name::WorkloadName;
 
 /// Timeout for a client to end its sessions after the run.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -169,14 +173,18 @@ mod tests {
     use std::sync::Mutex;
     use std::time::Instant;
 
-    use rashomon_checker::history::{EventType, Process, read_file};
+    use rashomon_checker::internal::history::event::{EventType, Process};
+    use rashomon_checker::internal::history::read::read_file;
     use rashomon_nemesis::Node;
 
     use super::*;
     use crate::live_run::stalls::Stalls;
+    use crate::run::clients::Worker;
+    use crate::run::node_names::NodeNames;
     use crate::run::tests::plan;
     use crate::run_files::recorder::Recorder;
     use crate::system::BoxFuture;
+    use crate::workload::name::WorkloadName;
 
     /// Returns the given outcomes in turn, and hangs for `None`.
     struct ScriptedClient {
@@ -211,7 +219,7 @@ mod tests {
         drop(sender);
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("history.jsonl");
-        let recorder = Arc::new(Recorder::create(&path).unwrap());
+        let recorder = Arc::new(Recorder::create(&path, false).unwrap());
         let journal =
             FindingLog::new(recorder, NodeNames::default(), Stalls::none(), Instant::now());
         let renewals = Arc::default();

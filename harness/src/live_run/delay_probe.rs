@@ -11,11 +11,11 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use hdrhistogram::Histogram;
-use rashomon_nemesis::cpu_time_of;
+use rashomon_nemesis::internal::os::memory::cpu_time_of;
 
 use super::stalls::Stalls;
 use crate::judge::machine_delay::MachineDelay;
-use crate::run::nanoseconds;
+use crate::run::machine::nanoseconds;
 
 /// The time between two samples.
 const INTERVAL: Duration = Duration::from_millis(20);

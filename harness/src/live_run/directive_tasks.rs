@@ -4,13 +4,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use rashomon_nemesis::{Hit, StopInterrupter};
+use rashomon_nemesis::internal::inject::injector::stop_interrupter::StopInterrupter;
+use rashomon_nemesis::internal::language::fault::crash_point::Hit;
 use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::timeout;
 
 use super::driver::SharedCluster;
-use crate::run::{DirectiveReport, DirectiveRequest};
+use crate::run::faults::directives::{DirectiveReport, DirectiveRequest};
 use crate::run_files::transcript::{Purpose, Transcript};
 
 /// Runs the tasks for crash points, admin actions and custom faults. Also owns the node threads

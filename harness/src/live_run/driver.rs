@@ -7,9 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
-use rashomon_checker::verdict::{Finding, FindingKind, Findings};
-use rashomon_nemesis::shortage::Shortage;
-use rashomon_nemesis::{KeptFaults, Node, QuietRequest};
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind, Findings};
+use rashomon_nemesis::Node;
+use rashomon_nemesis::internal::language::fault::node_fault::KeptFaults;
+use rashomon_nemesis::internal::os::exchange::QuietRequest;
+use rashomon_nemesis::internal::os::shortage::Shortage;
 use tokio::sync::{Notify, OwnedRwLockReadGuard, RwLock, mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{sleep_until, timeout};
@@ -24,22 +26,26 @@ use super::memory::MemoryMonitor;
 use super::monitor::has_evident_violation;
 use super::stalls::{PATIENCE, StallAllowance, Stalls};
 use super::timeouts::{CallTimeouts, with_timeout};
-use crate::facts::at_time;
-use crate::judge::FIRST_START;
+use crate::facts::findings::at_time;
+use crate::judge::violation::FIRST_START;
 use crate::operation::Operation;
 use crate::plan::Plan;
-use crate::run::Worker;
+use crate::run::clients::Worker;
+use crate::run::effects::{Alarm, Effect, Input, Query};
+use crate::run::fault_log;
+use crate::run::live_hooks::RunStatus;
+use crate::run::machine::{Run, WATCH_INTERVAL, nanoseconds};
+use crate::run::node_names::NodeNames;
 use crate::run::orders::Reply;
-use crate::run::run_dir::RunDir;
-use crate::run::{
-    Alarm, Effect, Input, NodeNames, Query, Recovery, Run, RunStatus, fault_log, nanoseconds,
-};
-use crate::run::{LateWriteOutcome, RecoveryBlocker};
+use crate::run::recovery::late_writes::LateWriteOutcome;
+use crate::run::recovery::{Recovery, RecoveryBlocker};
 use crate::run_files::recorder::Recorder;
 use crate::run_files::redaction::redact;
 use crate::run_files::retraction::Retraction;
-use crate::system::{Applied, Cluster, Leader, Survivors, SystemError, Unsettled};
-use crate::workload::WorkloadName;
+use crate::run_files::run_dir::RunDir;
+use crate::system::cluster_state::Survivors;
+use crate::system::{Applied, Cluster, Leader, SystemError, Unsettled};
+use crate::workload::name::WorkloadName;
 
 /// Time allowed for healing and the final reads after a stop request.
 const STOP_GRACE: Duration = Duration::from_secs(3);
@@ -235,9 +241,9 @@ impl LiveDriver {
         tasks.spawn(async move {
             let mut probed = Instant::now();
             loop {
-                tokio::time::sleep(crate::run::WATCH_INTERVAL).await;
+                tokio::time::sleep(WATCH_INTERVAL).await;
                 // This starts a thread, so it keeps to real time even if tokio's is virtual.
-                if probed.elapsed() >= crate::run::WATCH_INTERVAL {
+                if probed.elapsed() >= WATCH_INTERVAL {
                     findings.fail_if_short(Shortage::probe());
                     probed = Instant::now();
                 }
@@ -321,7 +327,7 @@ impl LiveDriver {
         let recorder = self.recorder.clone();
         let began = tokio::time::Instant::from_std(recorder.began());
         let now = || nanoseconds(began.elapsed());
-        let tick = nanoseconds(crate::run::WATCH_INTERVAL);
+        let tick = nanoseconds(WATCH_INTERVAL);
         let (survivors, mut survivor_reports) = mpsc::unbounded_channel();
         let mut allowance = None;
         run.step(0, Input::Begin);

@@ -4,10 +4,10 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use super::monitor::MAX_RECHECK_OPERATIONS;
-use crate::judge::lacks_final_writes;
+use crate::judge::check::lacks_final_writes;
 use crate::plan::Plan;
-use crate::run::LateWriteOutcome;
-use crate::run::run_dir::RunDir;
+use crate::run::recovery::late_writes::LateWriteOutcome;
+use crate::run_files::run_dir::RunDir;
 
 /// The time that a search waits for a write, beyond twice the longest delay that it has seen.
 const SHORT_WAIT: Duration = Duration::from_secs(1);
@@ -17,7 +17,6 @@ const SHORT_WAIT: Duration = Duration::from_secs(1);
 /// Minimising a lost write repeats it in many runs. Once a run has proved a loss by waiting until its
 /// recovery deadline, those runs wait only a little longer than any write has taken to appear.
 #[derive(Debug, Default)]
-#[doc(hidden)]
 pub struct ObservedDelays(Mutex<Delays>);
 
 #[derive(Debug, Default)]

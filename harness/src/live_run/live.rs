@@ -1,4 +1,4 @@
-//! Runs a plan in real time, on real processes, and records its history. [`Runner`](crate::run::Runner) also checks it.
+//! Runs a plan in real time, on real processes, and records its history. [`Runner`](super::runner::Runner) also checks it.
 
 use std::collections::BTreeSet;
 use std::error::Error;
@@ -6,26 +6,34 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use rashomon_checker::verdict::{Finding, FindingKind, Findings};
-use rashomon_nemesis::shortage::{Shortage, WANTED_OPEN_FILES, raise_open_file_limit};
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind, Findings};
+use rashomon_nemesis::internal::os::shortage::{
+    Shortage, WANTED_OPEN_FILES, raise_open_file_limit,
+};
 use tokio::sync::{RwLock, watch};
 use tokio::task::JoinSet;
 
-use super::commands::{CommandPool, CommandWorkload, CommandsOutcome};
+use super::commands::pool::CommandPool;
+use super::commands::{CommandWorkload, CommandsOutcome};
 use super::delay_probe::DelayProbe;
 use super::driver::{FindingLog, LiveDriver};
 use super::memory::MemoryMonitor;
 use super::stalls::Stalls;
 use super::timeouts::{CallTimeouts, with_timeout};
-use crate::facts::UnsettledKind;
-use crate::judge::remarks;
+use crate::facts::recovery::UnsettledKind;
+use crate::judge::check::remarks;
 use crate::logs::fatal::find_panic;
 use crate::operation::Outcome;
+use crate::plan::Plan;
+use crate::plan::capabilities::Capabilities;
 use crate::plan::models::is_maelstrom;
-use crate::plan::{Capabilities, Plan};
-use crate::run::{
-    LateWriteOutcome, LivenessOutcome, NodeNames, ProbeLog, Recovery, Run, fault_log,
-};
+use crate::run::fault_log;
+use crate::run::liveness::LivenessOutcome;
+use crate::run::machine::Run;
+use crate::run::node_names::NodeNames;
+use crate::run::probe::log::ProbeLog;
+use crate::run::recovery::Recovery;
+use crate::run::recovery::late_writes::LateWriteOutcome;
 use crate::run_files::logs;
 use crate::run_files::node_data::NodeDataDirs;
 use crate::run_files::recorder::{HistoryLost, Recorder};
@@ -83,7 +91,7 @@ impl Watcher for () {
     fn say(&self, _at: Duration, _what: &str) {}
 }
 
-/// Calls [`run`] without progress messages or a stop signal. Useful in tests and for custom
+/// Calls `run` without progress messages or a stop signal. Useful in tests and for custom
 /// systems.
 ///
 /// # Errors
@@ -106,7 +114,7 @@ pub async fn run_to_end(
 /// # Errors
 /// Fails if the system does not start, a fault cannot be injected, or the history cannot be
 /// written.
-pub async fn run(
+pub(crate) async fn run(
     system: &dyn System,
     plan: &Plan,
     directory: &RunDir,
@@ -287,7 +295,7 @@ pub(crate) async fn run_and_record(
         cluster.read().await.sync_data()?;
     }
     let history = directory.new_history(plan.is_long());
-    let recorder = Arc::new(Recorder::with_buffer(&history, !control.follows_history(system))?);
+    let recorder = Arc::new(Recorder::create(&history, !control.follows_history(system))?);
     control.recorder.get_or_init(|| recorder.clone());
     tally.began.get_or_init(|| recorder.began());
     cluster.read().await.begin(recorder.began());

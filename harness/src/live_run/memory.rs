@@ -5,12 +5,13 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use rashomon_nemesis::{memory_of, own_memory};
+use rashomon_nemesis::internal::os::memory::{memory_of, own_memory};
 
 use super::driver::SharedCluster;
 use super::live::Tally;
 use crate::plan::Plan;
-use crate::run::{NodeNames, fault_log};
+use crate::run::fault_log;
+use crate::run::node_names::NodeNames;
 use crate::run_files::recorder::Recorder;
 
 /// Estimated memory that the checker needs per operation if it loads the whole history, in bytes.

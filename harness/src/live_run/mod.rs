@@ -1,4 +1,4 @@
-//! Executes a [`Run`](crate::run::Run) on real processes, in real time. The public items are
+//! Executes a [`Run`](crate::run::machine::Run) on real processes, in real time. The public items are
 //! exported from [`run`](crate::run).
 //!
 //! | module | purpose |
@@ -20,11 +20,11 @@ mod commands;
 mod delay_probe;
 mod directive_tasks;
 mod driver;
-pub(crate) mod late_writes;
+pub mod late_writes;
 pub mod live;
 mod memory;
-pub mod monitor;
-pub(crate) mod own_program;
+mod monitor;
+pub mod own_program;
 pub(crate) mod runner;
 mod stalls;
 pub(crate) mod timeouts;

@@ -1,19 +1,22 @@
 //! Checks a live run while it is in progress, to report violations immediately and to avoid
 //! rereading a very long history at the end.
 
-use std::error::Error;
 use std::path::Path;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use rashomon_checker::linearizability::Options;
-use rashomon_checker::verdict::stream::{INTERVAL, StreamResult};
-use rashomon_checker::verdict::{Finding, Findings, VerdictKind};
+use rashomon_checker::internal::verdict::error::EvaluationError;
+use rashomon_checker::internal::verdict::finding::{Finding, Findings};
+use rashomon_checker::internal::verdict::stream::INTERVAL;
+use rashomon_checker::internal::verdict::stream::growing::StreamResult;
+use rashomon_checker::{Options, VerdictKind};
 
-use crate::judge::{Digest, End, EvaluationError, Judged, Scope, complete, judge_file, live_spec};
+use crate::judge::Judged;
+use crate::judge::check::{End, Scope, complete, judge_file, live_spec};
+use crate::judge::long_runs::Digest;
 use crate::plan::Plan;
-use crate::run::Recovery;
+use crate::run::recovery::Recovery;
 use crate::run_files::run_dir::RunDir;
 
 /// A history with at most this many operations is checked again in full when the run ends, which
@@ -132,48 +135,6 @@ pub(super) fn final_results(
         None => judge_file(plan, directory, end, scope),
     };
     complete(judged?, directory, None)
-}
-
-/// Checks a run that the caller executes with [`live::run`](super::live::run). To execute and check
-/// a run in one call, use [`Runner`](crate::run::Runner).
-#[derive(Debug)]
-pub struct Monitor<'a> {
-    plan: &'a Plan,
-    directory: &'a RunDir,
-    checker_thread: Option<CheckerThread>,
-}
-
-impl<'a> Monitor<'a> {
-    /// Creates the monitor; call this before the run starts. The history is checked during the run
-    /// if `is_urgent` is set, or if that saves memory. In that case, `on_violation` is called at
-    /// the first violation.
-    pub fn start(
-        plan: &'a Plan,
-        directory: &'a RunDir,
-        is_urgent: bool,
-        on_violation: impl FnOnce() + Send + 'static,
-    ) -> Self {
-        let follows = is_urgent || plan.is_long() && plan.online_model().is_some();
-        let checker_thread =
-            follows.then(|| CheckerThread::start(plan, directory, |_| on_violation()));
-        Monitor { plan, directory, checker_thread }
-    }
-
-    /// Returns the results of the finished run.
-    ///
-    /// # Errors
-    /// Fails if its history cannot be read.
-    pub fn finish(
-        self,
-        recovery: Recovery,
-        stopped_by: Option<&str>,
-    ) -> Result<Judged, Box<dyn Error>> {
-        let (summary, end) =
-            (self.checker_thread.and_then(CheckerThread::finish), (recovery, Findings::default()));
-        let mut judged = final_results(self.plan, self.directory, summary, end, &Scope::live())?;
-        judged.results.stopped_by = stopped_by.map(str::to_owned);
-        Ok(judged)
-    }
 }
 
 /// Returns whether a quick check finds a violation in the history so far. A long history has only its

@@ -3,10 +3,9 @@
 use std::path::Path;
 use std::{env, thread};
 
-use crate::text::shell::quote;
+use rashomon_checker::internal::common::text::quote;
 
 /// Returns the command that runs the current test again or, outside a test, the current program.
-#[doc(hidden)]
 pub fn own_program_command() -> String {
     let arguments = Vec::from_iter(env::args_os().map(|word| word.to_string_lossy().into_owned()));
     let package = env::var("CARGO_PKG_NAME").ok();

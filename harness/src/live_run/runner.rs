@@ -8,9 +8,13 @@ use std::time::Duration;
 use std::{fs, io, thread};
 
 use rashomon_checker::history::Value;
-use rashomon_checker::linearizability::{Limit, Options};
-use rashomon_checker::verdict::{Finding, FindingKind, Findings, VerdictKind};
-use rashomon_nemesis::shortage::Shortage;
+use rashomon_checker::internal::verdict::counterexample::OperationLine;
+use rashomon_checker::internal::verdict::error::EvaluationError;
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind, Findings};
+use rashomon_checker::internal::verdict::guarantees::has_provisional_violation;
+use rashomon_checker::verdict::Limit;
+use rashomon_checker::{Options, VerdictKind};
+use rashomon_nemesis::internal::os::shortage::Shortage;
 use tokio::sync::{oneshot, watch};
 
 use super::client_problems::DISCARDED_OUTCOMES;
@@ -18,20 +22,24 @@ use super::late_writes::{self, ObservedDelays};
 use super::live::{self, RecordedRun, RunControl, RunError, Tally, Watcher, wait_until_set};
 use super::monitor::{CheckerThread, LongRunSummary, final_results};
 use super::own_program::own_program_command;
-use crate::facts::{Note, NoteKind};
-use crate::guarantees::has_provisional_violation;
-use crate::judge::{EvaluationError, Judged, Scope, error_responses_message, missed_failover};
+use crate::facts::notes::{Note, NoteKind};
+use crate::judge::Judged;
+use crate::judge::check::Scope;
+use crate::judge::coverage::error_responses_message;
+use crate::judge::failover::missed_failover;
 use crate::operation::Operation;
-use crate::plan::{Plan, PlanFile};
-use crate::results::{OperationLine, Results};
-use crate::run::ProbeLog;
-use crate::run::Recovery;
+use crate::plan::Plan;
+use crate::plan::file::PlanFile;
+use crate::results::Results;
+use crate::run::probe::log::ProbeLog;
+use crate::run::recovery::Recovery;
 use crate::run_files::inputs;
+use crate::run_files::inputs::saving::save_inputs;
 use crate::run_files::redaction::redact;
 use crate::run_files::run_dir::RunDir;
 use crate::run_files::transcript::Transcript;
 use crate::system::{System, SystemError};
-use crate::workload::commands::skipped_files_warning;
+use crate::workload::commands::template::skipped_files_warning;
 
 /// After a stop request, the time allowed for the check in progress to finish. If it does not, a
 /// quick check follows, with the same limit for each of its searches. Together with the driver's
@@ -45,10 +53,11 @@ const STOPPED_BY_VIOLATION: &str = "a violation";
 /// Runs a plan and checks its history.
 ///
 /// ```no_run
-/// # use rashomon_harness::{plan::Request, run::{Runner, run_dir::RunDir}, system::System};
+/// # use std::time::{Duration, SystemTime};
+/// # use rashomon_harness::{plan::Plan, run::{Runner, run_dir::RunDir}, system::System};
 /// # async fn test(system: &dyn System) -> Result<(), Box<dyn std::error::Error>> {
-/// let plan = Request::default().plan(system)?;
-/// let directory = RunDir::create_for(&plan, "runs".as_ref())?;
+/// let plan = Plan::new(system.profile(3)?, 3, 1, Duration::from_secs(10));
+/// let directory = RunDir::create("runs".as_ref(), "example", SystemTime::now())?;
 /// let finished = Runner::new(system, &plan).run(&directory).await?;
 /// println!("{}", finished.judged.results.why);
 /// # Ok(()) }
@@ -71,7 +80,6 @@ pub struct Finished {
     /// The error, if the test itself failed midway. The verdict is then VIOLATION or UNKNOWN.
     pub failure: Option<RunError>,
     /// What the probe saw, if the run [had one](Runner::with_probe).
-    #[doc(hidden)]
     pub probe: Option<ProbeLog>,
 }
 
@@ -92,7 +100,6 @@ pub enum RunnerError {
     #[error(transparent)]
     Check(#[from] EvaluationError),
     /// Virtual time has run ahead of something that a node waits for.
-    #[doc(hidden)]
     #[error("the store cannot run in virtual time: {0}")]
     NeedsRealTime(String),
 }
@@ -125,83 +132,6 @@ impl<'a> Runner<'a> {
         }
     }
 
-    /// Reports progress to `watcher`, and counts operations in `tally`.
-    #[must_use]
-    pub fn watch(self, watcher: &'a dyn Watcher, tally: Arc<Tally>) -> Self {
-        Runner { watcher, tally, ..self }
-    }
-
-    /// Ends the run early when `stop` turns true. Healing and the final reads get a few seconds, and then whatever
-    /// was recorded is checked.
-    #[must_use]
-    pub fn stop_on(mut self, stop: watch::Receiver<bool>) -> Self {
-        self.control.stop = stop;
-        self
-    }
-
-    /// Sets whether to stop the workload at the first violation that later events cannot undo.
-    #[must_use]
-    pub fn until_violation(mut self, until_violation: bool) -> Self {
-        self.control.until_violation = until_violation;
-        self
-    }
-
-    /// Sets how long the system may take to recover after all faults are healed; see
-    /// [`Run::set_recovery_timeout`](crate::run::Run::set_recovery_timeout).
-    #[must_use]
-    pub fn recovery_timeout(mut self, timeout: Option<Duration>) -> Self {
-        self.control.recovery_timeout = timeout;
-        self
-    }
-
-    /// Times the random faults, requires service, and treats the store's clocks as the run of the plan `stored` did.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn timed_like(mut self, stored: &PlanFile) -> Self {
-        self.control.awaits_failovers = stored.awaits_failovers;
-        self.control.requires_majority = stored.requires_majority;
-        self.control.has_unstated_clocks = Some(stored.unstated_clocks);
-        self
-    }
-
-    /// Adds what this run shows about late writes to `delays`. If it `may_end_early`, it waits for them
-    /// only as long as those suggest.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn sharing(mut self, delays: &'a ObservedDelays, may_end_early: bool) -> Self {
-        self.control.late_write_limit = delays.limit().filter(|_| may_end_early);
-        Runner { delays: Some(delays), ..self }
-    }
-
-    /// Makes the run measure how long writes take to appear at every node, outside its history.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_probe(mut self, has_probe: bool) -> Self {
-        self.control.has_probe = has_probe;
-        self
-    }
-
-    /// Keeps the run from requiring that a healthy majority serves, and from taking nodes away for that.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn without_majority_rule(mut self) -> Self {
-        self.control.requires_majority = false;
-        self
-    }
-
-    pub(crate) fn sharing_recorder(mut self, recorder: live::SharedRecorder) -> Self {
-        self.control.recorder = recorder;
-        self
-    }
-
-    /// Keeps problems of these `kinds`, such as "no fault took effect", from making the verdict
-    /// UNKNOWN. The history records that they were waived.
-    #[must_use]
-    pub fn waive(mut self, kinds: impl IntoIterator<Item = FindingKind>) -> Self {
-        self.control.waived.extend(kinds);
-        self
-    }
-
     /// Saves the plan and the system's input files in `directory`, runs the plan, and checks the
     /// history, even if the run fails midway.
     ///
@@ -223,7 +153,7 @@ impl<'a> Runner<'a> {
         let saved = fs::create_dir_all(directory.path()).and_then(|()| file.write(directory));
         let inputs = inputs::Inputs::of(system, &[plan.workload]);
         inputs.hide_secrets().map_err(|why| RunError::System(SystemError::Missing(why)))?;
-        let saved = saved.and_then(|()| inputs::save_inputs(&inputs, directory));
+        let saved = saved.and_then(|()| save_inputs(&inputs, directory));
         let inputs_warning = saved.map_err(RunnerError::Save)?;
         let (violation_sender, violation) = watch::channel(None);
         control.violation = violation.clone();
@@ -331,6 +261,82 @@ impl<'a> Runner<'a> {
         }
         system.annotate(&mut judged);
         Ok(Finished { judged, failure, probe })
+    }
+}
+
+#[doc(hidden)]
+impl<'a> Runner<'a> {
+    /// Reports progress to `watcher`, and counts operations in `tally`.
+    #[must_use]
+    pub fn watch(self, watcher: &'a dyn Watcher, tally: Arc<Tally>) -> Self {
+        Runner { watcher, tally, ..self }
+    }
+
+    /// Ends the run early when `stop` turns true. Healing and the final reads get a few seconds, and then whatever
+    /// was recorded is checked.
+    #[must_use]
+    pub fn stop_on(mut self, stop: watch::Receiver<bool>) -> Self {
+        self.control.stop = stop;
+        self
+    }
+
+    /// Sets whether to stop the workload at the first violation that later events cannot undo.
+    #[must_use]
+    pub fn until_violation(mut self, until_violation: bool) -> Self {
+        self.control.until_violation = until_violation;
+        self
+    }
+
+    /// Sets how long the system may take to recover after all faults are healed; see
+    /// [`Run::set_recovery_timeout`](crate::run::machine::Run::set_recovery_timeout).
+    #[must_use]
+    pub fn recovery_timeout(mut self, timeout: Option<Duration>) -> Self {
+        self.control.recovery_timeout = timeout;
+        self
+    }
+
+    /// Times the random faults, requires service, and treats the store's clocks as the run of the plan `stored` did.
+    #[must_use]
+    pub fn timed_like(mut self, stored: &PlanFile) -> Self {
+        self.control.awaits_failovers = stored.awaits_failovers;
+        self.control.requires_majority = stored.requires_majority;
+        self.control.has_unstated_clocks = Some(stored.unstated_clocks);
+        self
+    }
+
+    /// Adds what this run shows about late writes to `delays`. If it `may_end_early`, it waits for them
+    /// only as long as those suggest.
+    #[must_use]
+    pub fn sharing(mut self, delays: &'a ObservedDelays, may_end_early: bool) -> Self {
+        self.control.late_write_limit = delays.limit().filter(|_| may_end_early);
+        Runner { delays: Some(delays), ..self }
+    }
+
+    /// Makes the run measure how long writes take to appear at every node, outside its history.
+    #[must_use]
+    pub fn with_probe(mut self, has_probe: bool) -> Self {
+        self.control.has_probe = has_probe;
+        self
+    }
+
+    /// Keeps the run from requiring that a healthy majority serves, and from taking nodes away for that.
+    #[must_use]
+    pub fn without_majority_rule(mut self) -> Self {
+        self.control.requires_majority = false;
+        self
+    }
+
+    pub(crate) fn sharing_recorder(mut self, recorder: live::SharedRecorder) -> Self {
+        self.control.recorder = recorder;
+        self
+    }
+
+    /// Keeps problems of these `kinds`, such as "no fault took effect", from making the verdict
+    /// UNKNOWN. The history records that they were waived.
+    #[must_use]
+    pub fn waive(mut self, kinds: impl IntoIterator<Item = FindingKind>) -> Self {
+        self.control.waived.extend(kinds);
+        self
     }
 }
 

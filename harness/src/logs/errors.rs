@@ -4,7 +4,8 @@
 //! prints `Error: bad magic`. Both have the *core* `bad magic`. A generic message, such as `index
 //! out of range`, has no core, because only its place in the code says which bug it is.
 
-use super::fatal::{is_assertion, is_generic};
+use super::fatal::is_generic;
+use super::fatal::shapes::is_assertion;
 use super::{severity, templates};
 
 /// The words with which runtimes, loggers and callers introduce an error.

@@ -7,7 +7,6 @@
 //! | [`fatal`] | the report of why a process died |
 //! | `errors` | the part of an error message that is the same whichever program prints it |
 //! | [`ranking`] | the messages that are unusual for a run |
-#![doc(hidden)]
 
 pub(crate) mod errors;
 pub mod fatal;

@@ -5,16 +5,23 @@
 
 use std::num::NonZeroU16;
 
-use rashomon_checker::verdict::FindingKind;
+use rashomon_checker::internal::verdict::finding::FindingKind;
+use rashomon_nemesis::internal::language::directive::Directive;
+use rashomon_nemesis::internal::language::fault::Fault;
+use rashomon_nemesis::internal::language::schedule::Step;
+use rashomon_nemesis::internal::os::tool::{self, can_mount_volumes};
+use rashomon_nemesis::internal::random::disk_faults::DiskFaults;
 use rashomon_nemesis::{
-    Directive, DiskFaults, Fault, FaultKind, FaultKinds, FaultPlan, LinkFault, Node, NodeFault,
-    Schedule, Shutdown,
+    FaultKind, FaultKinds, FaultPlan, LinkFault, Node, NodeFault, Schedule, Shutdown,
 };
 
-use super::{Plan, as_given};
+use super::Plan;
+use super::store_name::as_given;
 use crate::operation::Operation;
-use crate::system::{Profile, System, Unsuitable};
-use crate::workload::WorkloadName;
+use crate::plan::request;
+use crate::system::profile::Profile;
+use crate::system::{System, Unsuitable};
+use crate::workload::name::WorkloadName;
 
 /// The reason why a store lacks some link faults, to follow its name.
 const NEEDS_LINK_TOOLS: &str = "needs `tc` and `ss` for link faults";
@@ -104,7 +111,7 @@ impl Capabilities {
     /// # Errors
     /// Fails if the system cannot run on that many nodes.
     pub fn of(system: &dyn System, nodes: Option<u16>) -> Result<Self, Unsuitable> {
-        let (nodes, profile) = super::profile(system, nodes)?;
+        let (nodes, profile) = request::profile(system, nodes)?;
         let spared = system.spared_nodes();
         let exposed = Vec::from_iter(Node::first(nodes).filter(|node| !spared.contains(node)));
         if exposed.is_empty() {
@@ -140,11 +147,11 @@ impl Capabilities {
             replicas: Node::first(nodes).collect(),
             hosting: Hosting::Processes,
             machine: Machine {
-                has_volumes: rashomon_nemesis::can_mount_volumes(),
+                has_volumes: can_mount_volumes(),
                 // This crate's tests only plan runs, and expect the same plans on every machine.
                 can_trace: cfg!(any(target_arch = "x86_64", target_arch = "aarch64", test)),
                 can_change_clocks: cfg!(any(target_arch = "x86_64", test)),
-                lacks_link_tools: rashomon_nemesis::lacks_link_tools(),
+                lacks_link_tools: tool::lacks_link_tools(),
             },
             admin_actions: Vec::new(),
             custom_faults: Vec::new(),
@@ -412,7 +419,7 @@ impl Capabilities {
                 && self.why_unsupported(fault).is_none()
                 && (is_listed || self.hosting == Hosting::Sandbox)
         };
-        let is_tested = |(number, step): (usize, rashomon_nemesis::Step)| {
+        let is_tested = |(number, step): (usize, Step)| {
             let directive = plan.faults.directive(number);
             directive.is_some_and(|it| !matches!(it, Directive::Wait(_))) || can_act(&step.fault)
         };
@@ -424,8 +431,10 @@ impl Capabilities {
 mod tests {
     use std::time::Duration;
 
+    use rashomon_checker::verdict::Guarantees;
+    use rashomon_nemesis::{FaultKinds, FaultPlan, Schedule};
+
     use super::*;
-    use crate::guarantees::Guarantees;
 
     /// One step for each verb that injects a fault.
     const STEPS: &str = "cut n1 | rest; hold n1 | rest; slow n1 | rest by 1ms; lose n1 | rest at 5%; \

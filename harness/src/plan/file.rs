@@ -10,16 +10,17 @@ use std::{fs, io};
 
 use rashomon_checker::Spec;
 use rashomon_checker::consistency::Clocks;
+use rashomon_checker::verdict::Guarantees;
+use rashomon_nemesis::internal::os::tool::lacks_namespaces;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{Plan, models};
-use crate::guarantees::Guarantees;
-use crate::run::run_dir::RunDir;
 use crate::run_files::format1;
+use crate::run_files::run_dir::RunDir;
 use crate::system::System;
-use crate::workload::WorkloadName;
+use crate::workload::name::WorkloadName;
 
 /// The valid keys of the TOML table `faults.drawn`, which configures random faults.
 const RANDOM_FAULT_KEYS: [&str; 5] = ["kinds", "swarm", "seed", "time", "nodes"];
@@ -27,7 +28,6 @@ const RANDOM_FAULT_KEYS: [&str; 5] = ["kinds", "swarm", "seed", "time", "nodes"]
 /// The contents of a `plan.toml`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[doc(hidden)]
 pub struct PlanFile {
     /// Time allowed for the store to recover after all faults are healed, in milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -61,7 +61,6 @@ pub struct PlanFile {
 /// An error reading a `plan.toml`.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
-#[doc(hidden)]
 pub enum PlanFileError {
     /// The file cannot be read.
     #[error("cannot read {}: {}", .0.display(), .1)]
@@ -90,7 +89,7 @@ impl PlanFile {
 
     /// Records the nodes of `system` from which random faults pick, and how they are connected.
     pub(crate) fn with_nodes_of(self, system: &dyn System) -> Self {
-        let without_namespaces = system.needs_hosts() && rashomon_nemesis::lacks_namespaces();
+        let without_namespaces = system.needs_hosts() && lacks_namespaces();
         PlanFile {
             fault_targets: super::targets::fault_targets(system),
             without_namespaces,
@@ -124,7 +123,7 @@ impl PlanFile {
         fs::write(directory.plan(), toml::to_string_pretty(self).map_err(io::Error::other)?)
     }
 
-    /// Returns the [recovery timeout](crate::run::Runner::recovery_timeout), if the run had one.
+    /// Returns the [recovery timeout](crate::live_run::runner::Runner::recovery_timeout), if the run had one.
     pub fn recovery_timeout(&self) -> Option<Duration> {
         self.recovery_timeout_ms.map(Duration::from_millis)
     }
@@ -138,7 +137,6 @@ impl PlanFile {
 /// The part of a plan that determines how its history is checked.
 #[derive(Clone, Debug, Deserialize)]
 #[non_exhaustive]
-#[doc(hidden)]
 pub struct Claims {
     /// The system under test, with its settings.
     pub store: String,

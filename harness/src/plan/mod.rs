@@ -1,44 +1,38 @@
 //! The plan of a run, with every choice resolved so that the run can be inspected and repeated.
 
-mod capabilities;
-mod file;
+pub(crate) mod capabilities;
+pub(crate) mod client_flags;
+pub(crate) mod file;
 pub(crate) mod models;
-mod request;
-mod roles;
-#[doc(hidden)]
-pub mod streams;
+pub(crate) mod request;
+pub(crate) mod roles;
+pub(crate) mod store_name;
+pub(crate) mod streams;
 mod targets;
 
 use std::time::Duration;
 
-use rashomon_checker::model::Model;
+use rashomon_checker::internal::common::text::quote;
+use rashomon_checker::internal::model::built_in::Model;
+use rashomon_checker::internal::verdict::stream::by_key::ByKey;
+use rashomon_checker::verdict::Guarantees;
+use rashomon_checker::verdict::subject::Subject;
 use rashomon_nemesis::FaultPlan;
 use serde::{Deserialize, Serialize};
 
-use crate::guarantees::Guarantees;
-use crate::judge::ByKey;
-use crate::run::run_dir::RunDir;
-use crate::subject::Subject;
-use crate::system::Profile;
-use crate::text::shell::quote;
+use self::client_flags::ClientFlags;
+use self::store_name::{as_given, split_store_name};
+use crate::system::profile::Profile;
+use crate::workload::Reads;
 use crate::workload::script::Script;
-use crate::workload::{Reads, WorkloadName};
 
-#[doc(hidden)]
-pub use capabilities::{Capabilities, Hosting, MissingOperation};
-pub use file::{Claims, PlanFile, PlanFileError};
-pub use models::ConsistencyModel;
-pub use request::{
-    Nemesis, Request, check_bug, check_directives, check_schedule, checked_timeout_ms, profile,
-    random_seed, workload,
-};
-pub use roles::{expand_roles, names_roles};
+pub use crate::workload::name::WorkloadName;
 
 /// The fully resolved configuration of a run, saved as `plan.toml` in the run directory.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Plan {
-    /// The [version](crate::version::current) of Rashomon that made the plan.
+    /// The [version](crate::run_files::version::current) of Rashomon that made the plan.
     pub version: String,
     /// The system under test with its settings, as in `eventual:r=2,w=2`.
     pub store: String,
@@ -73,7 +67,7 @@ pub struct Plan {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub trace_nodes: bool,
     /// Memory limit for the nodes and the test together, in MiB. Defaults to 8192
-    /// ([`Plan::MEMORY_LIMIT_MIB`]).
+    /// (`Plan::MEMORY_LIMIT_MIB`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub memory_limit_mib: Option<u32>,
     /// Seed for the operations and for the nodes' random choices.
@@ -86,41 +80,7 @@ pub struct Plan {
     pub faults: FaultPlan,
 }
 
-/// Splits a store string such as `store.toml:@name=orders` into the part that the user gave and the
-/// store's name. Returns `None` unless the string refers to a store file and ends with such a name.
-pub(crate) fn split_store_name(store: &str) -> Option<(&str, &str)> {
-    let is_file = store.split(':').any(crate::text::text_file::is_toml);
-    let (store, name) = store.rsplit_once(Plan::NAME_SETTING)?;
-    let store = store.strip_suffix([':', ','])?;
-    (is_file && RunDir::file_name(name) == name).then_some((store, name))
-}
-
-/// Returns the store string as the user gave it, without any `@name=` suffix, for use in commands
-/// and messages.
-#[doc(hidden)]
-pub fn as_given(store: &str) -> &str {
-    split_store_name(store).map_or(store, |(store, _)| store)
-}
-
 impl Plan {
-    /// Default operation timeout, in milliseconds. It is longer than an election, so that most
-    /// operations survive one, and much shorter than a partition.
-    pub const OPERATION_TIMEOUT_MS: u64 = 1_000;
-
-    /// Returns the timeout of a final read. A short client timeout makes operations indeterminate,
-    /// but must not keep a healthy store from returning all of its data.
-    #[doc(hidden)]
-    pub fn final_read_timeout(&self) -> Duration {
-        Duration::from_millis(self.operation_timeout_ms.max(Plan::OPERATION_TIMEOUT_MS))
-    }
-
-    /// Prefix of the setting that is appended to a store string to record the name declared in a
-    /// store file.
-    pub const NAME_SETTING: &'static str = "@name=";
-
-    /// Default memory limit of a live run, in MiB.
-    pub const MEMORY_LIMIT_MIB: u32 = 8_192;
-
     /// Creates a plan with default settings, the first workload that the system supports, and every
     /// kind of fault that it supports.
     pub fn new(profile: Profile, nodes: u16, seed: u64, time: Duration) -> Self {
@@ -147,6 +107,26 @@ impl Plan {
             faults: FaultPlan::Drawn { kinds, swarm: false, seed, time, nodes },
         }
     }
+}
+
+#[doc(hidden)]
+impl Plan {
+    /// Default operation timeout, in milliseconds. It is longer than an election, so that most
+    /// operations survive one, and much shorter than a partition.
+    pub const OPERATION_TIMEOUT_MS: u64 = 1_000;
+
+    /// Returns the timeout of a final read. A short client timeout makes operations indeterminate,
+    /// but must not keep a healthy store from returning all of its data.
+    pub fn final_read_timeout(&self) -> Duration {
+        Duration::from_millis(self.operation_timeout_ms.max(Plan::OPERATION_TIMEOUT_MS))
+    }
+
+    /// Prefix of the setting that is appended to a store string to record the name declared in a
+    /// store file.
+    pub const NAME_SETTING: &'static str = "@name=";
+
+    /// Default memory limit of a live run, in MiB.
+    pub(crate) const MEMORY_LIMIT_MIB: u32 = 8_192;
 
     /// Returns whether the run has enough operations (a million) for its history to be compressed.
     pub fn is_long(&self) -> bool {
@@ -211,29 +191,5 @@ impl Plan {
             roam: self.roam,
         };
         command + &flags.arguments() + if self.trace_nodes { " --trace-nodes" } else { "" }
-    }
-}
-
-/// How the clients behave and what they expect, as in the fields of [`Request`] with these names.
-#[derive(Clone, Debug, Default, PartialEq)]
-#[doc(hidden)]
-pub struct ClientFlags {
-    pub operation_timeout: Option<Duration>,
-    pub expect: Option<Guarantees>,
-    pub client_links: bool,
-    pub roam: bool,
-}
-
-impl ClientFlags {
-    /// Returns the command-line options, each after a space.
-    pub fn arguments(&self) -> String {
-        let options = [
-            self.operation_timeout
-                .map(|time| format!(" --operation-timeout {}ms", time.as_millis())),
-            self.expect.as_ref().map(|guarantees| format!(" --expect '{guarantees}'")),
-            self.client_links.then(|| " --client-links".into()),
-            self.roam.then(|| " --roam".into()),
-        ];
-        options.into_iter().flatten().collect()
     }
 }

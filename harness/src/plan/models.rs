@@ -8,14 +8,13 @@ use std::fmt;
 use std::str::FromStr;
 
 use rashomon_checker::Spec;
-use rashomon_checker::transactions::{ElleLevel, Isolation, Level, Order};
-
-use crate::guarantees::Guarantees;
+use rashomon_checker::internal::transactions::elle_models::ElleLevel;
+use rashomon_checker::internal::transactions::level::{Isolation, Order};
+use rashomon_checker::verdict::{Guarantees, Level};
 
 /// A transactional consistency model, under Elle's name or Rashomon's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-#[doc(hidden)]
 pub enum ConsistencyModel {
     /// An isolation level, which is checked exactly.
     Level(Level),

@@ -5,14 +5,22 @@
 use std::str::FromStr;
 use std::time::Duration;
 
-use rashomon_nemesis::{Fault, FaultKind, FaultKinds, FaultPlan, ParseError, Schedule};
+use rashomon_checker::verdict::Guarantees;
+use rashomon_nemesis::internal::language::fault::Fault;
+use rashomon_nemesis::internal::language::syntax::ParseError;
+use rashomon_nemesis::internal::os::tool::lacks_link_tools;
+use rashomon_nemesis::{FaultKind, FaultKinds, FaultPlan, Schedule};
 
+use super::Plan;
+use super::capabilities::{Capabilities, Hosting};
 use super::targets::schedule_for;
-use super::{Capabilities, Hosting, Plan};
-use crate::guarantees::Guarantees;
-use crate::system::{Profile, System, Unsuitable};
+use crate::plan::store_name::as_given;
+use crate::system::profile::Profile;
+use crate::system::{System, Unsuitable};
+use crate::workload::commands::outages::Outages;
 use crate::workload::commands::{self, Commands};
-use crate::workload::{Custom, WorkloadName};
+use crate::workload::custom::Custom;
+use crate::workload::name::WorkloadName;
 
 /// Maximum length of a run: one year.
 const TIME_LIMIT_MAX: Duration = Duration::from_secs(365 * 24 * 3_600);
@@ -182,7 +190,6 @@ impl Request {
     }
 
     /// Returns the default number of clients or commands for the requested workload of `system`.
-    #[doc(hidden)]
     pub fn default_concurrency(&self, system: &dyn System) -> u16 {
         let workload = self.workload.or(system.own_workloads().first().copied());
         let commands = workload.and_then(WorkloadName::commands);
@@ -190,22 +197,12 @@ impl Request {
     }
 
     /// Returns a sentence for each default, and each kind in `--nemesis all`, that `plan` omits
-    /// because the system does not support it, and one that names the disk faults if only some work.
-    #[doc(hidden)]
-    pub fn notes(&self, plan: &Plan) -> Vec<String> {
-        self.describe_omissions(plan, None)
-    }
-
-    /// Like [`notes`](Self::notes), but knows which omitted faults `system` has on request.
-    #[doc(hidden)]
-    pub fn notes_for(&self, system: &dyn System, plan: &Plan) -> Vec<String> {
+    /// because `system` does not support it, and one that names the disk faults if only some work.
+    pub fn notes(&self, system: &dyn System, plan: &Plan) -> Vec<String> {
         let capabilities = Capabilities::of(system, Some(plan.nodes)).ok();
-        self.describe_omissions(plan, capabilities.as_ref())
-    }
-
-    fn describe_omissions(&self, plan: &Plan, capabilities: Option<&Capabilities>) -> Vec<String> {
+        let capabilities = capabilities.as_ref();
         let has_disk_on_request = capabilities.and_then(Capabilities::disk_faults).is_some();
-        let (store, mut skipped) = (super::as_given(&plan.store), self.skipped_faults(plan));
+        let (store, mut skipped) = (as_given(&plan.store), self.skipped_faults(plan));
         let omits_disk = has_disk_on_request && skipped.0.remove(&FaultKind::Disk);
         let on_request = || {
             "--nemesis all: skipping disk, which not every store claims to survive; use --nemesis \
@@ -236,7 +233,7 @@ impl Request {
 
     /// Returns the fault kinds that `--nemesis all` requested but `plan` omits, because the system
     /// does not support them.
-    pub fn skipped_faults(&self, plan: &Plan) -> FaultKinds {
+    fn skipped_faults(&self, plan: &Plan) -> FaultKinds {
         let Some(Nemesis::Kinds(requested)) = &self.nemesis else { return FaultKinds::default() };
         FaultKinds(requested.0.difference(&plan.faults.kinds().0).copied().collect())
     }
@@ -246,7 +243,6 @@ impl Request {
 ///
 /// # Errors
 /// Names that range.
-#[doc(hidden)]
 pub fn checked_timeout_ms(timeout: Duration) -> Result<u64, Unsuitable> {
     let (shortest, longest) = OPERATION_TIMEOUT_RANGE_MS;
     let checked =
@@ -255,7 +251,6 @@ pub fn checked_timeout_ms(timeout: Duration) -> Result<u64, Unsuitable> {
 }
 
 /// Returns a random seed that is short enough to type.
-#[doc(hidden)]
 pub fn random_seed() -> u64 {
     rand::random_range(0..1_000_000)
 }
@@ -274,7 +269,7 @@ fn supported_fault_kinds(
     if unsupported.0.is_empty() {
         return Ok(kinds);
     }
-    let (name, possible) = (super::as_given(&profile.name), &profile.faults);
+    let (name, possible) = (as_given(&profile.name), &profile.faults);
     let tools = capabilities.tools_needed_for(&unsupported);
     Err(Unsuitable(format!(
         "--nemesis {unsupported}: not supported by {name}, which supports {possible}{tools}"
@@ -286,7 +281,6 @@ fn supported_fault_kinds(
 ///
 /// # Errors
 /// When the system cannot run on that many nodes.
-#[doc(hidden)]
 pub fn profile(system: &dyn System, nodes: Option<u16>) -> Result<(u16, Profile), Unsuitable> {
     let (range, usual) = system.nodes();
     let nodes = nodes.unwrap_or(usual);
@@ -297,12 +291,12 @@ pub fn profile(system: &dyn System, nodes: Option<u16>) -> Result<(u16, Profile)
         let name = system.name();
         return Err(Unsuitable(format!(
             "--nodes {nodes}: {} runs on {sizes} node(s)",
-            super::as_given(&name)
+            as_given(&name)
         )));
     }
     let mut profile =
         system.profile(nodes).map_err(|error| Unsuitable(format!("--nodes: {error}")))?;
-    if system.hosting() == Hosting::Sandbox && rashomon_nemesis::lacks_link_tools() {
+    if system.hosting() == Hosting::Sandbox && lacks_link_tools() {
         profile.faults.0.remove(&FaultKind::Link);
     }
     Ok((nodes, profile))
@@ -312,7 +306,6 @@ pub fn profile(system: &dyn System, nodes: Option<u16>) -> Result<(u16, Profile)
 ///
 /// # Errors
 /// Fails if there is no such workload.
-#[doc(hidden)]
 pub fn workload(system: &dyn System, text: &str) -> Result<WorkloadName, Unsuitable> {
     let named = || WorkloadName::among(&system.own_workloads(), text);
     Commands::parse_workload(text).map_or_else(named, Ok).map_err(|it| Unsuitable(it.to_string()))
@@ -322,7 +315,6 @@ pub fn workload(system: &dyn System, text: &str) -> Result<WorkloadName, Unsuita
 ///
 /// # Errors
 /// Fails if the system has no such bug.
-#[doc(hidden)]
 pub fn check_bug(system: &dyn System, bug: Option<&str>) -> Result<(), Unsuitable> {
     let unknown = |error| Unsuitable(format!("--bug: {error}\nSee `rashomon list bugs`."));
     bug.map_or(Ok(()), |bug| system.check_bug(bug)).map_err(unknown)
@@ -334,7 +326,6 @@ pub fn check_bug(system: &dyn System, bug: Option<&str>) -> Result<(), Unsuitabl
 ///
 /// # Errors
 /// Names the first step that does not fit.
-#[doc(hidden)]
 pub fn check_schedule(
     schedule: &Schedule,
     profile: &Profile,
@@ -356,20 +347,11 @@ pub fn check_schedule(
             return Err(unsuitable(format!(
                 "`{}`: {} does not support membership changes",
                 text(),
-                super::as_given(&profile.name)
+                as_given(&profile.name)
             )));
         }
     }
     Ok(())
-}
-
-/// Checks that `system` supports the crash points, admin actions and custom faults in a schedule.
-///
-/// # Errors
-/// Names the first unsupported one.
-#[doc(hidden)]
-pub fn check_directives(schedule: &Schedule, system: &dyn System) -> Result<(), Unsuitable> {
-    Capabilities::of(system, None)?.check_directives(schedule)
 }
 
 impl Plan {
@@ -378,7 +360,7 @@ impl Plan {
     ///
     /// # Errors
     /// Fails if the system does not define that workload, or lacks one of those nodes.
-    pub fn resolved(&self, system: &dyn System) -> Result<Plan, Unsuitable> {
+    pub(crate) fn resolved(&self, system: &dyn System) -> Result<Plan, Unsuitable> {
         let plan = self.with_nodes_of(system)?;
         let is_complete = self.workload.spelled_out_commands().is_some();
         let Some(custom) = self.workload.custom().filter(|_| !is_complete) else {
@@ -416,10 +398,10 @@ impl Plan {
             )));
         }
         if system.hosting() == Hosting::Embedded {
-            let store = super::as_given(&self.store);
+            let store = as_given(&self.store);
             return Err(Unsuitable(format!("commands cannot reach the nodes of {store}")));
         }
-        commands::Outages::parse(self.workload.outages())
+        Outages::parse(self.workload.outages())
             .map_err(|why| Unsuitable(format!("--unavailable: {why}")))?;
         commands.check(self.workload.model).map_err(Unsuitable)
     }

@@ -1,5 +1,6 @@
 //! Expands `role:NAME` in a schedule's text to the nodes that have that role.
 
+use crate::plan::store_name::as_given;
 use crate::system::{System, Unsuitable};
 
 const ROLE_PREFIX: &str = "role:";
@@ -26,7 +27,6 @@ fn find_role(text: &str) -> Option<usize> {
 }
 
 /// Returns whether a schedule's text mentions a role, and so needs [`expand_roles`] before parsing.
-#[doc(hidden)]
 pub fn names_roles(text: &str) -> bool {
     find_role(text).is_some()
 }
@@ -35,7 +35,6 @@ pub fn names_roles(text: &str) -> bool {
 ///
 /// # Errors
 /// Fails if the system has no such role.
-#[doc(hidden)]
 pub fn expand_roles(text: &str, system: &dyn System) -> Result<String, Unsuitable> {
     let (roles, mut text) = (system.roles(), text.to_owned());
     while let Some(start) = find_role(&text) {
@@ -47,7 +46,7 @@ pub fn expand_roles(text: &str, system: &dyn System) -> Result<String, Unsuitabl
             let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
             Unsuitable(format!(
                 "--schedule: {} has no role `{name}`; available: {known}",
-                super::as_given(&system.name())
+                as_given(&system.name())
             ))
         })?;
         let nodes: Vec<String> = nodes.iter().map(ToString::to_string).collect();

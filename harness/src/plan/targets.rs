@@ -6,7 +6,9 @@
 
 use rashomon_nemesis::{FaultPlan, Node, Schedule};
 
-use super::{Plan, PlanFile, as_given};
+use super::Plan;
+use super::file::PlanFile;
+use super::store_name::as_given;
 use crate::system::{System, Unsuitable};
 
 /// The selectors that may use the seed in any store.

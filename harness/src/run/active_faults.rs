@@ -3,7 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rashomon_nemesis::{Action, KeptFaults, Node, NodeFault, Part};
+use rashomon_nemesis::internal::language::fault::node_fault::KeptFaults;
+use rashomon_nemesis::{Action, Node, NodeFault, Part};
 
 /// An active fault on one running node.
 #[derive(Clone, Debug)]

@@ -6,18 +6,23 @@ use std::time::Duration;
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
-use rashomon_checker::history::{EventType, Process, Value};
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::history::event::{EventType, Process};
 use rashomon_nemesis::Node;
 use rustc_hash::FxHashSet;
 
+use super::effects::{Alarm, Effect};
 use super::entry::Entry;
-use super::{Alarm, Effect, EffectQueue, FINAL_READERS, nanoseconds};
+use super::final_readers::FINAL_READERS;
+use super::machine::{EffectQueue, nanoseconds};
 use crate::operation::{Answer, Operation, Outcome};
+use crate::plan::Plan;
+use crate::plan::capabilities::MissingOperation;
 use crate::plan::streams::{Stream, stream};
-use crate::plan::{MissingOperation, Plan};
-use crate::system::SessionId;
+use crate::system::client_state::SessionId;
+use crate::workload::Generator;
+use crate::workload::name::WorkloadName;
 use crate::workload::script::Script;
-use crate::workload::{Generator, WorkloadName};
 
 /// Hands out operations to clients.
 #[derive(Debug)]
@@ -339,7 +344,6 @@ const MAX_SUSPENDED_SESSIONS: usize = 64;
 /// As in Jepsen, a process ends with an indeterminate (`info`) operation, and its client continues
 /// under a new process ID. Each of a client's sessions is also a separate process.
 #[derive(Clone, Debug)]
-#[doc(hidden)]
 pub struct Worker {
     process: u64,
     /// The client's first process ID.
@@ -479,8 +483,10 @@ mod tests {
     use std::collections::BTreeMap;
 
     use rand::SeedableRng;
+    use rashomon_nemesis::Node;
 
     use super::*;
+    use crate::workload::name::WorkloadName;
 
     #[test]
     fn a_process_has_one_session_and_ends_with_an_indeterminate_operation() {

@@ -1,11 +1,13 @@
 //! Records in the history that a node reached a crash point, and reads those records back.
 
-use rashomon_checker::history::{Event, History, Value};
-use rashomon_nemesis::{CrashPoint, Node};
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::history::event::Event;
+use rashomon_nemesis::Node;
+use rashomon_nemesis::internal::language::fault::crash_point::CrashPoint;
 
 use super::entry::Entry;
 use super::fault_log::{self, FaultSpan};
-use crate::facts::Observed;
+use crate::facts::faults::Observed;
 
 /// Fault kind recorded when a thread is suspended at a crash point, or when a crash point was never
 /// reached.
@@ -20,7 +22,6 @@ pub(super) const CUSTOM: &str = "custom";
 /// A crash point that a node reached while it was armed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-#[doc(hidden)]
 pub struct RecordedHit {
     /// Index of the schedule step that armed the crash point, in
     /// [`Schedule::steps`](rashomon_nemesis::Schedule::steps).
@@ -38,15 +39,8 @@ pub struct RecordedHit {
     pub stack: Vec<String>,
 }
 
-/// Returns the armed crash points that nodes reached, in order of time. Each schedule step appears
-/// at most once.
-#[doc(hidden)]
-pub fn hits(history: &History) -> Vec<RecordedHit> {
-    hits_in(history.named_events())
-}
-
-/// Like [`hits`], for the events of a history.
-#[doc(hidden)]
+/// Returns the armed crash points that nodes reached in `events`, in order of time. Each schedule
+/// step appears at most once.
 pub fn hits_in(events: &[Event]) -> Vec<RecordedHit> {
     let hit = |event: &Event| {
         let value = &event.value;
@@ -66,7 +60,7 @@ pub fn hits_in(events: &[Event]) -> Vec<RecordedHit> {
 }
 
 /// Adds the schedule step, crash point, node and stack to the history entry for a suspended thread.
-/// [`hits`] reads them back.
+/// [`hits_in`] reads them back.
 pub(super) fn with_crash_point_fields(
     mut entry: Entry,
     step: usize,

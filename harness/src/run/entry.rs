@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use rashomon_checker::history::{Event, EventType, Process, Value};
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::history::event::{Event, EventType, Process};
 
 /// An event to record. The recorder adds the index and the time.
 #[derive(Clone, Debug)]

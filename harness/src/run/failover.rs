@@ -6,7 +6,8 @@
 
 use std::collections::BTreeSet;
 
-use rashomon_checker::history::{Event, Value};
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::history::event::Event;
 use rashomon_nemesis::Node;
 
 use super::entry::Entry;
@@ -93,6 +94,8 @@ impl Failover {
 
 #[cfg(test)]
 mod tests {
+    use rashomon_nemesis::Node;
+
     use super::*;
 
     #[test]

@@ -8,22 +8,29 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::sync::Arc;
 
-use rashomon_checker::consistency::FINAL_READS;
-use rashomon_checker::history::{Event, EventType, Process, Value};
-use rashomon_checker::verdict::{Finding, SELF_CHECKED};
-use rashomon_nemesis::{Action, Directive, Fault, Node, Resolved, Schedule, Shutdown, verbs};
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::common::sort;
+use rashomon_checker::internal::consistency::objects::FINAL_READS;
+use rashomon_checker::internal::history::event::{Event, EventType, Process};
+use rashomon_checker::internal::verdict::check::self_checked::SELF_CHECKED;
+use rashomon_checker::internal::verdict::finding::Finding;
+use rashomon_checker::internal::verdict::guarantees::assumptions::UNSTATED_CLOCKS;
+use rashomon_nemesis::internal::language::action::Resolved;
+use rashomon_nemesis::internal::language::directive::Directive;
+use rashomon_nemesis::internal::language::fault::Fault;
+use rashomon_nemesis::internal::language::verbs;
+use rashomon_nemesis::{Action, Node, Schedule, Shutdown};
 use serde::{Deserialize, Serialize};
 
 use super::crash_points::{ADMIN, CRASH_POINT, CUSTOM, DISK_ERROR};
 use super::entry::Entry;
 use super::node_names::{NodeNames, replace_words};
-use crate::facts::Observed;
-pub use crate::facts::{DISCARDED_EARLY_DATA, DISCARDED_NOTHING};
+use crate::facts::faults::Observed;
 
 /// A fault, from injection to healing.
 ///
 /// `kind`, `asked` and `done` use the fault names of the first release, as the history does (`fill`
-/// for `full-disk`). Convert them with [`verbs::to_current`] for display.
+/// for `full-disk`). Convert them with [`verbs::to_current`](rashomon_nemesis::internal::language::verbs::to_current) for display.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct FaultSpan {
@@ -131,7 +138,7 @@ impl FaultSpan {
 
     /// Returns the names by which operations and leaders refer to the nodes in
     /// [`action`](Self::action).
-    pub fn node_names(&self) -> NodeNames {
+    pub(crate) fn node_names(&self) -> NodeNames {
         NodeNames::split_legend(&self.done).1
     }
 
@@ -184,7 +191,7 @@ impl FaultSpan {
 
     /// Returns the number of steps at the end of the sequence that did not begin, if this is the
     /// record of those steps.
-    pub fn steps_left(&self) -> Option<usize> {
+    pub(crate) fn steps_left(&self) -> Option<usize> {
         match Observed::read(&self.observed) {
             Observed::StepsLeft(steps) if self.kind == SEQUENCE => Some(steps),
             _ => None,
@@ -274,7 +281,7 @@ pub struct MemoryUse {
 }
 
 /// Returns the history entry for an injected fault.
-pub fn injected(id: u64, resolved: &Resolved) -> Entry {
+pub(crate) fn injected(id: u64, resolved: &Resolved) -> Entry {
     let value = map_value([
         ("fault", int_value(id)),
         ("asked", Value::text(verbs::to_original(&resolved.asked.to_string()))),
@@ -343,7 +350,7 @@ pub fn final_reads() -> Entry {
 
 /// Returns the history entry that records that nobody has stated the store's clocks.
 pub(crate) fn unstated_clocks() -> Entry {
-    non_client_entry("monitor", crate::guarantees::UNSTATED_CLOCKS, Value::Nil)
+    non_client_entry("monitor", UNSTATED_CLOCKS, Value::Nil)
 }
 
 /// Returns the history entry that marks the beginning or the end of a run whose commands check the
@@ -363,7 +370,7 @@ pub fn finding(finding: &Finding) -> Entry {
 }
 
 /// Returns the history entry for a new leader.
-pub fn new_leader(node: &str, term: u64) -> Entry {
+pub(crate) fn new_leader(node: &str, term: u64) -> Entry {
     non_client_entry(
         "monitor",
         "leader",
@@ -372,7 +379,7 @@ pub fn new_leader(node: &str, term: u64) -> Entry {
 }
 
 /// Returns the history entry for a memory sample, given in bytes per process name.
-pub fn memory_sample(bytes: impl IntoIterator<Item = (String, u64)>) -> Entry {
+pub(crate) fn memory_sample(bytes: impl IntoIterator<Item = (String, u64)>) -> Entry {
     let bytes = bytes.into_iter().map(|(name, bytes)| (Value::text(name), int_value(bytes)));
     non_client_entry("monitor", "memory", Value::map(bytes))
 }
@@ -382,13 +389,8 @@ pub fn over_budget(why: &str) -> Entry {
     non_client_entry("monitor", "over-budget", Value::text(why))
 }
 
-/// Returns the reason if the run was stopped for exceeding a resource limit.
-pub fn exceeded(events: &[Event]) -> Option<&str> {
-    events_of_process(events, "monitor").find(|event| &*event.f == "over-budget")?.value.as_text()
-}
-
 /// Returns the memory samples in a history.
-pub fn memory(events: &[Event]) -> Vec<MemoryUse> {
+pub(crate) fn memory(events: &[Event]) -> Vec<MemoryUse> {
     let samples = events_of_process(events, "monitor").filter(|event| &*event.f == "memory");
     let reading = |event: &Event| {
         let Value::Map(pairs) = &event.value else { return None };
@@ -431,7 +433,7 @@ pub fn faults(events: &[Event]) -> Vec<FaultSpan> {
         }
     }
     let mut spans: Vec<FaultSpan> = spans.into_values().collect();
-    rashomon_checker::sort::by(&mut spans, |span| span.from_ns);
+    sort::by(&mut spans, |span| span.from_ns);
     spans
 }
 
@@ -442,7 +444,7 @@ pub fn fault_id(event: &Event) -> Option<u64> {
 }
 
 /// Returns all observed leader changes, including the first election.
-pub fn leader_changes(events: &[Event]) -> Vec<LeaderChange> {
+pub(crate) fn leader_changes(events: &[Event]) -> Vec<LeaderChange> {
     let changes = events_of_process(events, "monitor").filter(|event| &*event.f == "leader");
     changes
         .map(|event| LeaderChange {
@@ -497,6 +499,11 @@ pub(super) fn text_field(value: &Value, name: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use rashomon_checker::internal::history::event::Event;
+    use rashomon_nemesis::Schedule;
+    use rashomon_nemesis::internal::language::action::Resolved;
+    use rashomon_nemesis::internal::language::directive::Directive;
+
     use super::*;
 
     fn event(index: u64, entry: Entry) -> Event {

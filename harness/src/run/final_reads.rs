@@ -9,12 +9,13 @@
 use std::hash::BuildHasher;
 
 use rashomon_checker::history::Value;
-use rashomon_checker::text::difference;
+use rashomon_checker::internal::common::text::difference;
 use rashomon_nemesis::Node;
 use rustc_hash::FxBuildHasher;
 
-use super::NodeNames;
-use crate::operation::{Operation, steps};
+use super::node_names::NodeNames;
+use crate::operation::Operation;
+use crate::operation::transaction::steps;
 use crate::system::Unsettled;
 
 /// Maximum number of characters of a value shown in a message.
@@ -162,7 +163,10 @@ fn first_differing_key(
 
 #[cfg(test)]
 mod tests {
+    use rashomon_nemesis::Node;
+
     use super::*;
+    use crate::run::node_names::NodeNames;
     use crate::workload::Reads;
 
     fn reads() -> Vec<Operation> {

@@ -5,7 +5,7 @@
 //! `kill` and `restart`, `quorum-pause` and `quorum-resume`. An operation with no counterpart, such
 //! as a leadership transfer, is drawn until it completes, although its effect may last longer.
 
-use rashomon_checker::history::{Event, Process};
+use rashomon_checker::internal::history::event::{Event, Process};
 
 use super::fault_log::FaultSpan;
 
@@ -29,7 +29,7 @@ const LASTING_FAULT_WORDS: [&str; 11] = [
 const OBSERVED: &str = "reported by the Jepsen nemesis";
 
 /// Returns the faults in the nemesis events, in order of their start.
-pub fn faults(events: &[Event]) -> Vec<FaultSpan> {
+pub(crate) fn faults(events: &[Event]) -> Vec<FaultSpan> {
     let is_nemesis =
         |event: &&Event| matches!(&event.process, Process::Named(it) if &**it == "nemesis");
     let mut events = events.iter().filter(is_nemesis).peekable();
@@ -101,8 +101,9 @@ fn heals_fault(f: &str, fault: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use rashomon_checker::internal::history::read::read_bytes;
+
     use super::*;
-    use rashomon_checker::history::read_bytes;
 
     /// Returns the faults of nemesis operations that start at the given times and take 1 ns.
     fn faults_of(steps: &[(&str, u32)]) -> Vec<FaultSpan> {

@@ -6,9 +6,12 @@ use rashomon_checker::consistency::Guarantee;
 use rashomon_nemesis::Node;
 
 use super::clients::Completion;
+use super::faults::directives::DirectiveRequest;
+use super::machine::Run;
+use super::node_names::NodeNames;
 use super::recovery::{PhaseEvent, RunPhase};
-use super::{DirectiveRequest, NodeNames, Run};
-use crate::plan::{Capabilities, Plan};
+use crate::plan::Plan;
+use crate::plan::capabilities::Capabilities;
 use crate::system::{Cluster, System};
 
 /// What the user's commands need to know about a run.

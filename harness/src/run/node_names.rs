@@ -12,12 +12,14 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use rashomon_checker::history::{History, Process, Value};
+use rashomon_checker::History;
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::history::event::Process;
 use rashomon_nemesis::Node;
 
 use super::entry::Entry;
-use super::{FINAL_READERS, name_final_readers_with};
-use crate::facts::Observed;
+use super::final_readers::{FINAL_READERS, name_final_readers};
+use crate::facts::faults::Observed;
 
 const LEGEND_SEPARATOR: &str = " # ";
 const AUXILIARY: &str = "auxiliary";
@@ -74,7 +76,7 @@ impl NodeNames {
 
     /// Returns the names of the final readers' nodes among operations, each given as its process
     /// and its node.
-    pub fn of_operations<'a>(operations: impl Iterator<Item = (u64, Option<&'a str>)>) -> Self {
+    fn of_operations<'a>(operations: impl Iterator<Item = (u64, Option<&'a str>)>) -> Self {
         let mut names = Vec::new();
         for (process, node) in operations {
             let index = process.checked_sub(FINAL_READERS);
@@ -120,9 +122,9 @@ impl NodeNames {
         self.auxiliary.iter().all(|node| self.name_of(*node) != name)
     }
 
-    /// Like [`name_final_readers`](super::name_final_readers), with these names.
+    /// Like [`name_final_readers`](super::final_readers::name_final_readers), with these names.
     pub fn name_final_readers(&self, sentence: &str) -> String {
-        name_final_readers_with(sentence, &self.names)
+        name_final_readers(sentence, &self.names)
     }
 
     /// Renames the nodes in a description of a fault. Quoted text, which may come from a node, is
@@ -202,7 +204,10 @@ pub(crate) fn replace_words(text: &str, replacement: impl Fn(&str) -> Option<Str
 
 #[cfg(test)]
 mod tests {
+    use rashomon_nemesis::Node;
+
     use super::*;
+    use crate::run::final_readers::FINAL_READERS;
 
     #[test]
     fn swapped_node_names_are_replaced_only_once() {

@@ -8,9 +8,11 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use rashomon_nemesis::{Action, Cluster, Node};
+use rashomon_nemesis::internal::language::nodes::Cluster;
+use rashomon_nemesis::{Action, Node};
 
-use super::{Alarm, Effect, EffectQueue, Query};
+use super::effects::{Alarm, Effect, Query};
+use super::machine::EffectQueue;
 
 const MILLISECOND: u64 = 1_000_000;
 /// Time to wait for a response before retrying.
@@ -46,7 +48,7 @@ pub enum Task {
 impl Task {
     /// Returns one task per node of `action`, or nothing if it is not a membership or leadership
     /// action.
-    pub fn of(action: &Action) -> Vec<Task> {
+    pub(crate) fn of(action: &Action) -> Vec<Task> {
         let (nodes, task): (&BTreeSet<Node>, fn(Node) -> Task) = match action {
             Action::Add(nodes) => (nodes, Task::Add),
             Action::Remove(nodes) => (nodes, Task::Remove),

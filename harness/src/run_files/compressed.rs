@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use rashomon_checker::history::Rotated;
+use rashomon_checker::internal::history::loading::rotated::Rotated;
 
 /// Buffered data is compressed and written once it has this many bytes, or is older than
 /// [`CHUNK_MAX_AGE`].
@@ -117,6 +117,7 @@ mod tests {
     use std::io::Read;
 
     use flate2::read::MultiGzDecoder;
+    use rashomon_checker::internal::history::loading::rotated::Rotated;
 
     use super::*;
 

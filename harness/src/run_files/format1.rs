@@ -5,11 +5,11 @@
 //! release, so it should not change with the product.
 
 use rashomon_checker::consistency::{Clocks, Guarantee};
-use rashomon_nemesis::{FaultPlan, Schedule, parse_duration};
+use rashomon_checker::verdict::Guarantees;
+use rashomon_nemesis::internal::language::duration::parse_duration;
+use rashomon_nemesis::{FaultPlan, Schedule};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
-
-use crate::guarantees::Guarantees;
 
 type JsonObject = Map<String, Value>;
 
@@ -205,6 +205,8 @@ fn first_release_guarantees(store: &str, nodes: u64) -> Guarantees {
 
 #[cfg(test)]
 mod tests {
+    use rashomon_checker::verdict::Guarantees;
+
     use super::*;
     use crate::plan::Plan;
 

@@ -10,14 +10,15 @@ use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use rashomon_checker::internal::common::sort;
 use serde::{Deserialize, Serialize};
 
 use super::run_dir::RunDir;
-use crate::run::nanoseconds;
+use crate::run::machine::nanoseconds;
 
 /// Interval at which log lengths are polled. On an idle machine this bounds the error of a line's
 /// timestamp.
-pub const INTERVAL: Duration = Duration::from_millis(20);
+const INTERVAL: Duration = Duration::from_millis(20);
 /// Number of polls between scans for the log files of newly added nodes.
 const POLLS_PER_SCAN: u32 = 10;
 /// Maximum number of bytes returned per line.
@@ -80,7 +81,7 @@ pub fn nodes(directory: &RunDir) -> Vec<String> {
     let linked =
         Vec::from_iter(nodes.iter().filter_map(|it| fs::read_link(directory.node(it)).ok()));
     nodes.retain(|node| !linked.iter().any(|target| target == Path::new(node)));
-    rashomon_checker::sort::by(&mut nodes, |node| (node.len(), node.clone()));
+    sort::by(&mut nodes, |node| (node.len(), node.clone()));
     nodes
 }
 
@@ -115,8 +116,7 @@ pub(crate) async fn record_timestamps(directory: RunDir, origin: Instant) {
 
 /// A log that is kept in memory, and whose lines have known times.
 #[derive(Debug, Default)]
-#[doc(hidden)]
-pub struct TimedLog {
+pub(crate) struct TimedLog {
     text: String,
     /// The contents of [`TIMES_FILE`].
     times: String,
@@ -124,13 +124,13 @@ pub struct TimedLog {
 
 impl TimedLog {
     /// Appends `line`, which was logged at `time` since the start of the run.
-    pub fn push(&mut self, time: Duration, line: &str) {
+    pub(crate) fn push(&mut self, time: Duration, line: &str) {
         self.text.extend([line, "\n"]);
         self.times += &format!("{} {}\n", nanoseconds(time), self.text.len());
     }
 
     /// Returns the size of the lines, in bytes.
-    pub fn size(&self) -> usize {
+    pub(crate) fn size(&self) -> usize {
         self.text.len()
     }
 
@@ -138,7 +138,7 @@ impl TimedLog {
     ///
     /// # Errors
     /// Fails if a file cannot be written.
-    pub fn save(&self, directory: &RunDir, node: &str) -> io::Result<()> {
+    pub(crate) fn save(&self, directory: &RunDir, node: &str) -> io::Result<()> {
         if self.text.is_empty() {
             return Ok(());
         }

@@ -10,16 +10,14 @@
 //! | `redaction` | keeping secrets out of these files |
 
 mod compressed;
-#[doc(hidden)]
 pub mod format1;
 pub mod inputs;
 pub mod logs;
 pub mod messages;
 pub mod node_data;
-pub mod recorder;
+pub(crate) mod recorder;
 pub mod redaction;
 pub(crate) mod retraction;
 pub mod run_dir;
 pub mod transcript;
-#[doc(hidden)]
 pub mod version;

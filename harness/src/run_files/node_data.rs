@@ -8,14 +8,15 @@ use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
-use crate::facts::NODE_DATA_NOTE;
 use rashomon_nemesis::Node;
 
-use super::redaction::{Masked, is_secret_file};
+use super::redaction::files::is_secret_file;
+use super::redaction::masked::Masked;
 use super::run_dir::RunDir;
+use crate::facts::notes::NODE_DATA_NOTE;
 
 /// Maximum data kept per node, in bytes. Blocks of zeros are stored as holes and do not count.
-pub const LIMIT: u64 = 64 << 20;
+const LIMIT: u64 = 64 << 20;
 const BLOCK_BYTES: usize = 64 << 10;
 /// Maximum number of a node's withheld files that are named.
 const MAX_NAMED_FILES: usize = 5;
@@ -57,7 +58,7 @@ impl NodeDataDirs {
                 }
             }
             #[cfg(target_os = "linux")]
-            rashomon_nemesis::hosts::ContainerFiles::reveal(&target);
+            rashomon_nemesis::internal::inject::hosts::confinement::container_files::ContainerFiles::reveal(&target);
             has_files |= fs::read_dir(&target).is_ok_and(|mut entries| entries.next().is_some());
         }
         (has_files || !problems.is_empty()).then(|| format!("{NODE_DATA_NOTE}{problems}"))
@@ -92,21 +93,11 @@ impl Drop for NodeDataDirs {
     }
 }
 
-/// Copies the regular files under `source`, smallest first, up to [`LIMIT`]. Returns the number of
-/// files that did not fit. Secrets, and mounted files that the node has not changed, are left out.
+/// Copies the regular files under `source`, smallest first, up to `LIMIT`, from a disk that is about
+/// to be destroyed. It keeps the secrets, so that saving the copy can report them.
 ///
 /// # Errors
 /// Fails if a file cannot be read or written.
-pub fn copy(source: &Path, target: &Path) -> io::Result<usize> {
-    copy_within_budget(source, target, LIMIT, false).map(|left_out| left_out.over_budget)
-}
-
-/// Like [`copy`], for a temporary copy of a disk that is about to be destroyed. It keeps the secrets,
-/// so that saving it can report them.
-///
-/// # Errors
-/// Fails if a file cannot be read or written.
-#[doc(hidden)]
 pub fn preserve(source: &Path, target: &Path) -> io::Result<()> {
     copy_within_budget(source, target, LIMIT, true).map(drop)
 }
@@ -162,11 +153,12 @@ fn copy_within_budget(
 /// so a written one need not be the node's own work.
 #[cfg(target_os = "linux")]
 fn origin(data: &Path, path: &Path) -> Origin {
-    use rashomon_nemesis::hosts::{ContainerFiles, MountedCopy};
+    use rashomon_nemesis::internal::inject::hosts::confinement::container_files::ContainerFiles;
+    use rashomon_nemesis::internal::inject::hosts::confinement::mounted_copy::MountedCopy;
     let (container, stored) = (ContainerFiles::of(data), data.join(path));
     // A changed copy still has most of its original.
     let has_private_contents = |(project, original): (&Path, PathBuf)| {
-        original.is_file() && super::inputs::is_private(&original, project)
+        original.is_file() && super::inputs::secrets::is_private(&original, project)
     };
     let original = match MountedCopy::at(data, path) {
         Some(copy) if copy.is_unchanged => return Origin::Supplied,
@@ -185,8 +177,8 @@ fn origin(data: &Path, path: &Path) -> Origin {
         None => return Origin::Supplied,
     };
     let directory = original.parent().unwrap_or(&original);
-    let is_secret =
-        is_secret_file(&original) || super::inputs::looks_secret(&original, directory, b"");
+    let is_secret = is_secret_file(&original)
+        || super::inputs::secrets::looks_secret(&original, directory, b"");
     if is_secret { Origin::WrittenSecret } else { Origin::Written }
 }
 

@@ -12,8 +12,10 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use rashomon_checker::history::{Event, Rotated, jsonl};
-use rashomon_checker::verdict::Finding;
+use rashomon_checker::internal::history::event::Event;
+use rashomon_checker::internal::history::formats::jsonl;
+use rashomon_checker::internal::history::loading::rotated::Rotated;
+use rashomon_checker::internal::verdict::finding::Finding;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
@@ -21,8 +23,7 @@ use super::compressed::{CompressedWriter, PART_BYTES};
 use super::retraction::{Retraction, for_each_event};
 use crate::judge::evidence::Evidence;
 use crate::plan::Plan;
-#[doc(inline)]
-pub use crate::run::entry::Entry;
+use crate::run::entry::Entry;
 
 /// The size of the buffer for a history that nobody follows.
 const BUFFER_BYTES: usize = 8 << 10;
@@ -37,7 +38,7 @@ pub struct HistoryLost {
 
 /// Appends events to a history file.
 #[derive(Debug)]
-pub struct Recorder {
+pub(crate) struct Recorder {
     path: PathBuf,
     began: Instant,
     state: Mutex<RecorderState>,
@@ -95,16 +96,11 @@ impl HistoryFile {
 
 impl Recorder {
     /// Creates an empty history at `path` and starts its clock. The file is compressed if its name
-    /// is [`Rotated::FIRST`].
+    /// is [`Rotated::FIRST`]. If `is_buffered`, events may wait for [`Recorder::flush`].
     ///
     /// # Errors
     /// Fails if the file cannot be created.
-    pub fn create(path: &Path) -> Result<Self, HistoryLost> {
-        Self::with_buffer(path, false)
-    }
-
-    /// Like [`Recorder::create`]. If `is_buffered`, events may wait for [`Recorder::flush`].
-    pub(crate) fn with_buffer(path: &Path, is_buffered: bool) -> Result<Self, HistoryLost> {
+    pub(crate) fn create(path: &Path, is_buffered: bool) -> Result<Self, HistoryLost> {
         let path = path.to_owned();
         let file = match HistoryFile::create(&path, if is_buffered { BUFFER_BYTES } else { 0 }) {
             Ok(file) => file,
@@ -128,7 +124,7 @@ impl Recorder {
     }
 
     /// Returns the instant that is time zero of this history.
-    pub fn began(&self) -> std::time::Instant {
+    pub(crate) fn began(&self) -> std::time::Instant {
         self.began.into_std()
     }
 
@@ -162,7 +158,7 @@ impl Recorder {
     /// A client records the invocation before sending and the completion after receiving the
     /// response, so the operation takes effect between the two. A failed write, for example on a
     /// full disk, wakes [`Recorder::lost`] and is returned by [`Recorder::finish`].
-    pub fn record(&self, entry: Entry) -> u64 {
+    pub(crate) fn record(&self, entry: Entry) -> u64 {
         let mut state = self.state.lock().expect("the recorder's lock is not poisoned");
         let time =
             u64::try_from(self.began.elapsed().as_nanos()).expect("runs end within 584 years");
@@ -199,7 +195,7 @@ impl Recorder {
     }
 
     /// Waits until a write fails, and returns the error.
-    pub async fn lost(&self) -> HistoryLost {
+    pub(crate) async fn lost(&self) -> HistoryLost {
         loop {
             self.failed.notified().await;
             if let Err(lost) = self.finish() {
@@ -212,7 +208,7 @@ impl Recorder {
     ///
     /// # Errors
     /// Returns the first write error.
-    pub fn finish(&self) -> Result<(), HistoryLost> {
+    pub(crate) fn finish(&self) -> Result<(), HistoryLost> {
         let mut state = self.state.lock().expect("the recorder's lock is not poisoned");
         if state.failure.is_none() {
             let finished = state.file.finish().and_then(|()| {
@@ -312,18 +308,20 @@ impl RecorderState {
 mod tests {
     use std::thread;
 
+    use rashomon_checker::internal::history::read::read_file;
+
     use super::*;
     use crate::run::fault_log::final_reads;
 
     fn recorder() -> (tempfile::TempDir, Recorder) {
         let dir = tempfile::tempdir().unwrap();
-        let recorder = Recorder::create(&dir.path().join("history.jsonl")).unwrap();
+        let recorder = Recorder::create(&dir.path().join("history.jsonl"), false).unwrap();
         (dir, recorder)
     }
 
     /// Returns the times in the history, after checking that its indices have no gap.
     fn recorded_times(recorder: &Recorder) -> Vec<u64> {
-        let events = rashomon_checker::history::read_file(recorder.path()).unwrap().events;
+        let events = read_file(recorder.path()).unwrap().events;
         assert!((0..).zip(&events).all(|(index, event)| event.index == index));
         events.iter().map(|event| event.time.unwrap()).collect()
     }
@@ -358,7 +356,7 @@ mod tests {
     #[test]
     fn a_buffered_history_is_whole_after_a_flush_and_at_the_end() {
         let dir = tempfile::tempdir().unwrap();
-        let recorder = Recorder::with_buffer(&dir.path().join("history.jsonl"), true).unwrap();
+        let recorder = Recorder::create(&dir.path().join("history.jsonl"), true).unwrap();
         let mut times = vec![recorder.record(final_reads())];
         assert_eq!(fs::metadata(recorder.path()).unwrap().len(), 0);
         recorder.flush();
@@ -371,7 +369,7 @@ mod tests {
     #[test]
     #[cfg(target_os = "linux")]
     fn a_buffered_history_that_cannot_be_written_is_lost() {
-        let recorder = Recorder::with_buffer(Path::new("/dev/full"), true).unwrap();
+        let recorder = Recorder::create(Path::new("/dev/full"), true).unwrap();
         recorder.record(final_reads());
         recorder.flush();
         assert!(recorder.finish().is_err());

@@ -9,14 +9,15 @@ use std::io;
 use std::ops::RangeInclusive;
 use std::path::Path;
 
-use rashomon_checker::history::{
-    Event, EventType, Process, ReadError, ReadOptions, Value, visit_file,
-};
-use rashomon_checker::verdict::Finding;
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::history::error::ReadError;
+use rashomon_checker::internal::history::event::{Event, EventType, Process};
+use rashomon_checker::internal::history::read::{ReadOptions, visit_file};
+use rashomon_checker::internal::verdict::finding::Finding;
 
 use crate::operation::Operation;
-use crate::run::Worker;
-use crate::workload::WorkloadName;
+use crate::run::clients::Worker;
+use crate::workload::name::WorkloadName;
 
 /// The outcomes and findings to withdraw from a history.
 #[derive(Clone, Debug)]
@@ -132,22 +133,26 @@ pub(super) fn for_each_event(
 
 #[cfg(test)]
 mod tests {
-    use rashomon_checker::history::{History, read_file};
-    use rashomon_checker::verdict::{FindingKind, Findings};
+    use rashomon_checker::History;
+    use rashomon_checker::internal::history::read::read_file;
+    use rashomon_checker::internal::verdict::finding::{Finding, FindingKind, Findings};
     use rashomon_nemesis::Node;
 
     use super::super::recorder::Recorder;
     use super::super::run_dir::RunDir;
     use super::*;
     use crate::operation::{Answer, Outcome};
+    use crate::run::clients::Worker;
     use crate::run::fault_log;
+    use crate::workload::name::WorkloadName;
 
     #[test]
     fn only_the_outcomes_of_one_client_and_period_are_withdrawn() {
         for is_compressed in [false, true] {
             let directory = tempfile::tempdir().unwrap();
             let path = RunDir::open(directory.path()).new_history(is_compressed);
-            let (recorder, workload) = (Recorder::create(&path).unwrap(), WorkloadName::default());
+            let (recorder, workload) =
+                (Recorder::create(&path, false).unwrap(), WorkloadName::default());
             let mut workers = [0, 1].map(|number| Worker::new(number, 2, workload));
             let mut perform = |client: usize, operation: &str, outcome| {
                 let (worker, operation) = (&mut workers[client], operation.parse().unwrap());

@@ -5,19 +5,19 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use rashomon_checker::history::Rotated;
+use rashomon_checker::internal::history::loading::rotated::Rotated;
 
-use crate::plan::{Plan, split_store_name};
+use crate::plan::Plan;
+use crate::plan::store_name::split_store_name;
+use crate::run_files::inputs::workspace::WORKSPACES_DIR;
 
 /// Name of the subdirectory of a run that holds node traces.
-#[doc(hidden)]
 pub const TRACES: &str = "trace";
 
 /// Maximum length of a store's part in the name of a directory.
 const MAX_STORE_NAME_CHARS: usize = 60;
 
 /// Formats a time as `2026-12-18T11:13:43.250Z`, the form that most logs use.
-#[doc(hidden)]
 pub fn utc(time: SystemTime) -> String {
     // The format cannot represent years after 9999.
     let latest = SystemTime::UNIX_EPOCH + std::time::Duration::from_secs(253_402_300_799);
@@ -56,7 +56,10 @@ impl RunDir {
         }
         unreachable!("4 billion runs in one second")
     }
+}
 
+#[doc(hidden)]
+impl RunDir {
     /// Creates a new directory under `parent` for a run of `plan`.
     ///
     /// # Errors
@@ -69,7 +72,6 @@ impl RunDir {
 
     /// Returns the part of a directory's name that stands for `store`: the name that its file gives it,
     /// or else its own. It has no settings, whose values may be private.
-    #[doc(hidden)]
     pub fn name_of_store(store: &str) -> String {
         let own = store.split(':').next().and_then(|path| path.rsplit('/').next());
         let name = split_store_name(store).map(|(_, name)| name).or(own).unwrap_or_default();
@@ -77,7 +79,6 @@ impl RunDir {
     }
 
     /// Returns a name for the directories of each of `stores`. Whatever is appended to them, they differ.
-    #[doc(hidden)]
     pub fn distinct_names<'a>(stores: impl Iterator<Item = &'a str>) -> Vec<String> {
         let names: Vec<String> = stores.map(Self::name_of_store).collect();
         // Some file systems ignore case.
@@ -90,7 +91,6 @@ impl RunDir {
     }
 
     /// Points the link `latest` next to this directory at it again, if [`Self::create`] made both.
-    #[doc(hidden)]
     pub fn mark_as_latest(&self) {
         let Ok(directory) = self.path.canonicalize().map(RunDir::open) else { return };
         let (parent, name) = (directory.path.parent(), directory.name());
@@ -106,7 +106,6 @@ impl RunDir {
     ///
     /// # Errors
     /// Fails if the directory cannot be deleted, or its journal still lists something to clean up.
-    #[doc(hidden)]
     pub fn remove(&self) -> io::Result<()> {
         if self.leases().exists() {
             return Err(io::Error::other("it has not been cleaned up; run `rashomon heal` first"));
@@ -161,8 +160,8 @@ impl RunDir {
     }
 
     /// Returns the path of the optional file with the cluster's warnings and measurements
-    /// ([`Remarks`](crate::results::Remarks)).
-    pub fn remarks(&self) -> PathBuf {
+    /// ([`Remarks`](crate::results::remarks::Remarks)).
+    pub(crate) fn remarks(&self) -> PathBuf {
         self.path.join("remarks.json")
     }
 
@@ -171,13 +170,13 @@ impl RunDir {
         self.path.join("messages")
     }
 
-    /// Returns the path of the system's documented anomalies ([`Caveat`](crate::judge::Caveat)).
+    /// Returns the path of the system's documented anomalies ([`Caveat`](crate::judge::caveat::Caveat)).
     pub fn caveats(&self) -> PathBuf {
         self.path.join("caveats.json")
     }
 
     /// Returns the path of the file that lists the crash points that nodes reached
-    /// ([`SeenPoint`](rashomon_nemesis::SeenPoint)).
+    /// ([`SeenPoint`](rashomon_nemesis::internal::language::fault::crash_point::SeenPoint)).
     pub fn crash_points(&self) -> PathBuf {
         self.path.join("crash-points.json")
     }
@@ -194,7 +193,6 @@ impl RunDir {
     }
 
     /// Returns the path of the statements or requests that the clients sent.
-    #[doc(hidden)]
     pub fn requests(&self) -> PathBuf {
         self.path.join("requests.jsonl")
     }
@@ -211,7 +209,6 @@ impl RunDir {
 }
 
 /// Returns the runs under `parent` that may need cleaning up, sorted by name.
-#[doc(hidden)]
 pub fn runs_needing_cleanup(parent: &Path) -> Vec<RunDir> {
     // Also search one level deeper, because a comparison's directory contains runs.
     let candidates = subdirectories(parent)
@@ -223,7 +220,6 @@ pub fn runs_needing_cleanup(parent: &Path) -> Vec<RunDir> {
 
 /// Returns whether `path` is the directory of a run, a campaign or a hunt, or holds unpacked inputs.
 /// Such a directory is never an input, and is not copied into a container.
-#[doc(hidden)]
 pub fn is_output_directory(path: &Path) -> bool {
     let name = RunDir::open(path).name();
     let has = |file: &str| path.join(file).is_file();
@@ -233,7 +229,7 @@ pub fn is_output_directory(path: &Path) -> bool {
     };
     let is_run = is_run_name(&name) && (has("plan.toml") || has("scenario.toml"));
     let has_log = || fs::read_dir(path).into_iter().flatten().flatten().any(is_log);
-    is_run || name == super::inputs::WORKSPACES_DIR || has("campaign.json") && has_log()
+    is_run || name == WORKSPACES_DIR || has("campaign.json") && has_log()
 }
 
 /// Returns the sorted subdirectories of `parent`, excluding links such as `latest`.
@@ -256,7 +252,6 @@ fn is_run_name(name: &str) -> bool {
 ///
 /// # Errors
 /// Fails if the directory cannot be created.
-#[doc(hidden)]
 pub fn create_output_directory(path: &Path) -> io::Result<()> {
     match path.parent() {
         // Later commands write there by default.

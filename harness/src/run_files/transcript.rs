@@ -10,7 +10,7 @@ use std::io::{self, BufRead, BufReader, BufWriter, Write};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::{fmt, fs};
 
-use rashomon_checker::text::prefix_within;
+use rashomon_checker::internal::common::text::prefix_within;
 use serde::{Deserialize, Serialize};
 
 use super::run_dir::RunDir;

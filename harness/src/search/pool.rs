@@ -75,7 +75,7 @@ fn run_on_threads(threads: usize, run_items: &(dyn Fn() + Sync), closed: &Atomic
 /// ```
 /// use std::ops::ControlFlow::{Break, Continue};
 ///
-/// use rashomon_harness::pool;
+/// use rashomon_harness::internal::search::pool;
 ///
 /// let square = |seed: u64| seed * seed;
 /// let first_large = |square| if square > 50 { Break(square) } else { Continue(()) };

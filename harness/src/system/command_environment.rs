@@ -7,7 +7,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Instant;
 
-use rashomon_nemesis::{Exchange, Node};
+use rashomon_nemesis::Node;
+use rashomon_nemesis::internal::os::exchange::Exchange;
 
 /// The reason why a command's failure inside a node is not a bug of the store.
 #[derive(Clone, Debug)]

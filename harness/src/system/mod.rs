@@ -4,44 +4,53 @@
 //! [`System`] describes its capabilities in a [`Profile`] and starts a [`Cluster`]. A cluster
 //! creates [`Client`]s and applies faults. A client performs one operation at a time.
 
-mod command_environment;
-mod profile;
-mod variation;
-mod virtual_time;
+pub(crate) mod client_state;
+pub(crate) mod cluster_state;
+pub(crate) mod command_environment;
+pub(crate) mod profile;
+pub(crate) mod properties;
+pub(crate) mod variation;
+pub(crate) mod virtual_time;
 
+use client_state::ClientProblem;
+use client_state::SessionId;
+use cluster_state::Ending;
+use cluster_state::Membership;
+use cluster_state::Survivors;
+use properties::Properties;
 use std::collections::BTreeSet;
 use std::future::Future;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::time::Duration;
 
-use rashomon_checker::verdict::Finding;
-use rashomon_nemesis::{
-    Action, CrashPoint, Guest, GuestCommand, Hit, InjectError, JournalError, KeptFaults, LinkError,
-    Node, Tool,
-};
+use rashomon_checker::internal::verdict::finding::Finding;
+use rashomon_nemesis::internal::inject::injector::InjectError;
+use rashomon_nemesis::internal::inject::injector::stop_interrupter::StopInterrupter;
+use rashomon_nemesis::internal::inject::link::LinkError;
+use rashomon_nemesis::internal::language::fault::crash_point::{CrashPoint, Hit};
+use rashomon_nemesis::internal::language::fault::node_fault::KeptFaults;
+use rashomon_nemesis::internal::os::guest::{Guest, GuestCommand};
+use rashomon_nemesis::internal::os::journal::JournalError;
+use rashomon_nemesis::internal::os::tool::Tool;
+use rashomon_nemesis::{Action, Node};
 
 use crate::judge::Judged;
 use crate::operation::{Answer, Operation};
-use crate::plan::{Hosting, MissingOperation, Plan};
-use crate::run::inputs::Inputs;
+use crate::plan::Plan;
+use crate::plan::capabilities::{Hosting, MissingOperation};
 use crate::run::orders::{Member, Reply, Task};
-use crate::run::run_dir::RunDir;
-use crate::run::PROGRESS_TIMEOUT;
-use crate::workload::{Generator, WorkloadName};
+use crate::run::recovery::PROGRESS_TIMEOUT;
+use crate::run_files::inputs::Inputs;
+use crate::run_files::run_dir::RunDir;
+use crate::workload::Generator;
+use crate::workload::name::WorkloadName;
+use command_environment::CommandEnvironment;
+use variation::Variation;
+use virtual_time::VirtualTime;
 
-#[doc(hidden)]
-pub use crate::run_files::{redaction, transcript};
-#[doc(hidden)]
-pub use command_environment::{CommandEnvironment, ContactCounter, Excuse, Peer};
 pub use profile::Profile;
-#[doc(hidden)]
-pub use variation::Variation;
-pub(crate) use variation::log_uniform;
-#[doc(hidden)]
-pub use virtual_time::{Pace, VirtualRun, VirtualTime};
 
 /// The election time of a system that states none.
 pub(crate) const DEFAULT_ELECTION_TIME: Duration = Duration::from_secs(3);
@@ -60,13 +69,11 @@ pub trait System: Send + Sync {
 
     /// Returns whether `rashomon test --store` selects this system by its [name](Self::name). If
     /// not, only the program that defines the system can repeat its runs.
-    #[doc(hidden)]
     fn is_selectable(&self) -> bool {
         false
     }
 
     /// Returns the command that repeats the run of `plan`, if the system has its own.
-    #[doc(hidden)]
     fn repeat_command(&self, _plan: &Plan) -> Option<String> {
         None
     }
@@ -81,7 +88,6 @@ pub trait System: Send + Sync {
     fn profile(&self, nodes: u16) -> Result<Profile, Unsuitable>;
 
     /// Returns what else is known about the system.
-    #[doc(hidden)]
     fn properties(&self) -> Properties {
         Properties::default()
     }
@@ -101,14 +107,12 @@ pub trait System: Send + Sync {
     }
 
     /// Returns where the nodes run and keep their data.
-    #[doc(hidden)]
     fn hosting(&self) -> Hosting {
         if self.needs_hosts() { Hosting::Sandbox } else { Hosting::Processes }
     }
 
     /// Returns the operations in the [profile](Self::profile) that the store lacks, including those
     /// that the smoke test of a started cluster has found missing.
-    #[doc(hidden)]
     fn missing_operations(&self) -> Vec<MissingOperation> {
         Vec::new()
     }
@@ -122,7 +126,6 @@ pub trait System: Send + Sync {
     }
 
     /// Returns the programs that must be installed before the nodes can start.
-    #[doc(hidden)]
     fn missing_programs(&self) -> Vec<Tool> {
         Vec::new()
     }
@@ -133,20 +136,18 @@ pub trait System: Send + Sync {
     }
 
     /// Returns the files and binaries that a run depends on, so that it can be
-    /// [repeated](crate::run::inputs). By default, this is the system's [binary](Self::program).
+    /// [repeated](crate::run_files::inputs). By default, this is the system's [binary](Self::program).
     fn inputs(&self) -> Inputs {
         Inputs { programs: self.program().into_iter().flatten().collect(), ..Inputs::default() }
     }
 
     /// Whether nodes change their user, as the entry points of container images do.
-    #[doc(hidden)]
     fn needs_user_ids(&self) -> bool {
         false
     }
 
     /// Returns what keeps the nodes from running without namespaces, if anything does, as a clause such
     /// as "store.toml:3: `image` needs namespaces".
-    #[doc(hidden)]
     fn why_needs_namespaces(&self) -> Option<String> {
         None
     }
@@ -168,7 +169,6 @@ pub trait System: Send + Sync {
     /// Returns whether the system may reject a membership or leadership request whose change has
     /// already happened, such as adding a member. Recovery then sends no request that it can avoid,
     /// and a failed request is not a violation.
-    #[doc(hidden)]
     fn rejects_repeated_orders(&self) -> bool {
         false
     }
@@ -192,41 +192,35 @@ pub trait System: Send + Sync {
     /// Returns the names of n1, n2 and so on, or nothing if they have no other names. Schedules
     /// accept these names, and the history and reports show them. They must be distinct host names,
     /// and none may be the number of another node.
-    #[doc(hidden)]
     fn node_names(&self) -> Vec<String> {
         Vec::new()
     }
 
     /// Returns the names of the processes that run once before the workload. They are numbered after
     /// the [named](Self::node_names) nodes.
-    #[doc(hidden)]
     fn setup_names(&self) -> Vec<String> {
         Vec::new()
     }
 
     /// Returns the nodes that a fault targets only if a schedule names them. Selectors such as
     /// `majority` do not count them. At least one node must not be spared.
-    #[doc(hidden)]
     fn spared_nodes(&self) -> BTreeSet<Node> {
         BTreeSet::new()
     }
 
     /// Returns the nodes whose data the other nodes may lack, such as the services beside a store's
     /// servers. Random faults do not damage their files.
-    #[doc(hidden)]
     fn unreplicated_nodes(&self) -> BTreeSet<Node> {
         BTreeSet::new()
     }
 
     /// Returns a warning about a setting that has no effect, if there is one.
-    #[doc(hidden)]
     fn unused_setting(&self) -> Option<String> {
         None
     }
 
     /// Returns sentences on how the user's description of the system was understood, such as which
     /// services get faults. A command that starts many runs prints them once.
-    #[doc(hidden)]
     fn setup_notes(&self) -> Vec<String> {
         Vec::new()
     }
@@ -245,7 +239,6 @@ pub trait System: Send + Sync {
     ///
     /// # Errors
     /// Says why it could do harm.
-    #[doc(hidden)]
     fn permits(&self, _workload: WorkloadName) -> Result<(), Unsuitable> {
         Ok(())
     }
@@ -272,13 +265,11 @@ pub trait System: Send + Sync {
     /// Returns the settings of the server and its clients that a hunt may choose at random. Any
     /// combination of them, added to this system's name, must start and keep its guarantees. They
     /// exclude the settings that the user has made, and those that this version does not have.
-    #[doc(hidden)]
     fn variations(&self) -> Vec<Variation> {
         Vec::new()
     }
 
     /// Returns the store's own declarations of which failures of test commands are outages.
-    #[doc(hidden)]
     fn declared_outages(&self) -> Vec<String> {
         Vec::new()
     }
@@ -290,14 +281,12 @@ pub trait System: Send + Sync {
 
     /// Returns whether the user has stated the [election time](Self::election_time). Otherwise a
     /// fault waits longer than that for a failover.
-    #[doc(hidden)]
     fn declares_election_time(&self) -> bool {
         false
     }
 
     /// Returns whether the system may have a leader although its [profile](Self::profile) has none,
     /// because the user has not described it.
-    #[doc(hidden)]
     fn may_hide_leader(&self) -> bool {
         false
     }
@@ -310,13 +299,11 @@ pub trait System: Send + Sync {
 
     /// Returns whether the store claims to survive power loss. Tests that were written for other
     /// faults meet it only then, or on request.
-    #[doc(hidden)]
     fn claims_durability(&self) -> bool {
         true
     }
 
     /// Returns whether a node's data may have any path, as in a container's volumes and own files.
-    #[doc(hidden)]
     fn may_keep_data_anywhere(&self) -> bool {
         false
     }
@@ -331,7 +318,6 @@ pub trait System: Send + Sync {
     fn annotate(&self, _judged: &mut Judged) {}
 
     /// Returns whether the nodes run in virtual time, on tokio's paused clock.
-    #[doc(hidden)]
     fn has_virtual_time(&self) -> bool {
         false
     }
@@ -343,34 +329,6 @@ pub trait System: Send + Sync {
         plan: &'a Plan,
         directory: &'a RunDir,
     ) -> BoxFuture<'a, Result<Box<dyn Cluster>, SystemError>>;
-}
-
-/// Properties of a system that its [`Profile`] does not have.
-#[doc(hidden)]
-#[derive(Clone, Debug, Default)]
-#[non_exhaustive]
-pub struct Properties {
-    /// Whether the user has not said how the store orders writes. The perfect clocks of its
-    /// guarantees are then only a default.
-    pub has_unstated_clocks: bool,
-    /// The size of the largest cluster that claims to serve after the loss of any minority, or 0.
-    pub survives_minority_of: u16,
-    /// Whether the store is one of Rashomon's own, whose recovery is tested by rotating the leader.
-    pub is_builtin: bool,
-    /// Whether the nodes share `localhost`, so that they must run on loopback addresses.
-    pub shares_localhost: bool,
-    /// Whether some threads of a paused node may keep running.
-    pub has_partial_pauses: bool,
-    /// Executes the system's runs, if it has virtual time.
-    pub virtual_time: Option<Arc<dyn VirtualTime>>,
-}
-
-impl Properties {
-    /// Returns these properties, with the claim to survive the loss of any minority if it `is_made`.
-    #[must_use]
-    pub fn surviving_minority(self, is_made: bool) -> Self {
-        Properties { survives_minority_of: if is_made { u16::MAX } else { 0 }, ..self }
-    }
 }
 
 /// An error that explains why a system cannot be tested as requested.
@@ -483,42 +441,6 @@ pub struct Unsettled {
     pub state: u64,
 }
 
-/// The nodes that still serve in a cluster that has not recovered.
-#[doc(hidden)]
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Survivors {
-    /// The nodes that serve requests.
-    pub serving: BTreeSet<Node>,
-    /// Whether the store's design requires these nodes to have every acknowledged write.
-    pub have_all_writes: bool,
-    /// Whether waiting, for example for an election, may make `have_all_writes` true.
-    pub may_catch_up: bool,
-}
-
-/// A membership change, reported to clusters that maintain a node list for their clients.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Membership {
-    /// The node was removed, and keeps running.
-    Left(Node),
-    /// The node was removed, and its process should be stopped permanently.
-    Retired(Node),
-    /// The node's removal was abandoned, so it remains a member.
-    Stays(Node),
-}
-
-/// How the final reads are performed after the workload, once all faults are healed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Ending {
-    /// Waits for this duration, then reads every key repeatedly until the nodes agree.
-    ReadUntilAgreed(Duration),
-    /// Waits for this duration, then reads every key once at each node. Only failed reads are
-    /// retried, and [`Cluster::settled`] is not called.
-    ReadOnce(Duration),
-    /// Makes no final reads.
-    NoReads,
-}
-
 /// A running system. Dropping it stops all its processes.
 pub trait Cluster: Send + Sync {
     /// Creates a client for the history process `process`. `number` is used to spread clients over
@@ -559,21 +481,18 @@ pub trait Cluster: Send + Sync {
 
     /// Returns whether a node has exited, and its restart policy says that it is time to restart it.
     /// The run asks ten times a second. Must not block.
-    #[doc(hidden)]
     fn has_due_restarts(&self) -> bool {
         false
     }
 
     /// Restarts the nodes whose restart is [due](Cluster::has_due_restarts).
-    #[doc(hidden)]
     fn restart_due_nodes(&mut self) -> BoxFuture<'_, Result<(), SystemError>> {
         Box::pin(async { Ok(()) })
     }
 
     /// Returns a handle that kills nodes while [`Cluster::apply`] is stopping them. A cluster that
     /// has one must also be able to cut the power of a node that is down.
-    #[doc(hidden)]
-    fn stop_interrupter(&self) -> Option<rashomon_nemesis::StopInterrupter> {
+    fn stop_interrupter(&self) -> Option<StopInterrupter> {
         None
     }
 
@@ -635,13 +554,11 @@ pub trait Cluster: Send + Sync {
     }
 
     /// Returns the surroundings of the user's commands. Must not block.
-    #[doc(hidden)]
     fn command_environment(&self) -> CommandEnvironment {
         CommandEnvironment::default()
     }
 
     /// Starts `command` inside `node`. Returns `None` while the node is down or paused.
-    #[doc(hidden)]
     fn start_command(
         &self,
         _node: Node,
@@ -652,7 +569,6 @@ pub trait Cluster: Send + Sync {
 
     /// Makes everything that the nodes have written so far survive a power loss, except what the
     /// schedule line `track first-start` leaves at risk.
-    #[doc(hidden)]
     fn sync_data(&self) -> Result<(), SystemError> {
         Ok(())
     }
@@ -679,7 +595,6 @@ pub trait Cluster: Send + Sync {
 
     /// Returns a problem that only the whole run shows, such as too few responses. The run calls this
     /// once, before it stops the cluster, with the time for which the machine has stalled.
-    #[doc(hidden)]
     fn final_finding(&self, _stalled: Duration) -> Option<Finding> {
         None
     }
@@ -688,7 +603,6 @@ pub trait Cluster: Send + Sync {
     fn settled<'a>(&'a self, nodes: &'a BTreeSet<Node>) -> BoxFuture<'a, Result<(), Unsettled>>;
 
     /// Returns which of `nodes` still serve, or `None` if the cluster cannot tell.
-    #[doc(hidden)]
     fn survivors<'a>(&'a self, _nodes: &'a BTreeSet<Node>) -> BoxFuture<'a, Option<Survivors>> {
         Box::pin(async { None })
     }
@@ -715,7 +629,6 @@ pub trait Cluster: Send + Sync {
 
     /// Returns a future that deletes the run's keys from a store that outlives it, and says what became
     /// of them. It is awaited after [`Cluster::stop`], and only if the run is valid.
-    #[doc(hidden)]
     fn deletion_of_keys(&self) -> Option<BoxFuture<'static, String>> {
         None
     }
@@ -748,65 +661,25 @@ pub trait Client: Send {
 
     /// Returns the session in which the next operation will run. Each session is a separate process
     /// in the history. Called once before each recorded operation.
-    #[doc(hidden)]
     fn next_session(&mut self) -> SessionId {
         SessionId::default()
     }
 
     /// Makes later operations fail if a node does not respond, instead of trying another node.
-    #[doc(hidden)]
     fn disable_failover(&mut self) {}
 
     /// Returns the latest HTTP response to a smoke test, for its error messages.
-    #[doc(hidden)]
     fn smoke_test_response(&mut self) -> Option<String> {
         None
     }
 
     /// Returns the client's own problems since the last call.
-    #[doc(hidden)]
     fn take_problems(&mut self) -> Vec<ClientProblem> {
         Vec::new()
     }
 
     /// Ends the client's sessions after its last operation, which may reveal further problems.
-    #[doc(hidden)]
     fn close(&mut self) -> BoxFuture<'_, ()> {
         Box::pin(async {})
     }
-}
-
-/// Identifies one of a client's sessions, such as a connection or a running client program.
-#[doc(hidden)]
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct SessionId {
-    /// The node that the session belongs to, unless it can reach several.
-    pub node: Option<Node>,
-    /// Distinguishes the client's sessions with the same `node`.
-    pub number: u64,
-}
-
-/// A problem of a client rather than of the store, such as a client program that crashed.
-#[doc(hidden)]
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ClientProblem {
-    /// What happened, such as `the client program exited`. The summary counts equal texts.
-    pub what: &'static str,
-    /// The details of this occurrence, and the remedy.
-    pub detail: String,
-    /// The consequence for the run.
-    pub effect: ProblemEffect,
-}
-
-/// The consequence of a [`ClientProblem`], besides its line in the summary.
-#[doc(hidden)]
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ProblemEffect {
-    /// The operation's recorded outcome already accounts for the problem.
-    Harmless,
-    /// The problem may hide a violation, so the run cannot be VALID.
-    Inconclusive,
-    /// The client's outcomes since this instant may belong to other operations. They are discarded,
-    /// and the run cannot be VALID.
-    DiscardsOutcomesSince(std::time::Instant),
 }

@@ -1,10 +1,11 @@
 //! What a system can do, and whether a workload and faults fit that.
 
+use rashomon_checker::verdict::Guarantees;
 use rashomon_nemesis::{FaultKind, FaultKinds, FaultPlan};
 
 use super::Unsuitable;
-use crate::guarantees::Guarantees;
-use crate::workload::{self, Workload, WorkloadName};
+use crate::workload::name::WorkloadName;
+use crate::workload::{self, Workload};
 
 /// The capabilities and guarantees of a system.
 #[derive(Clone, Debug, PartialEq)]
@@ -82,7 +83,7 @@ impl Profile {
     }
 
     /// Splits the `requested` fault kinds into supported and unsupported ones.
-    pub fn split_faults(&self, requested: &FaultKinds) -> (FaultKinds, FaultKinds) {
+    pub(crate) fn split_faults(&self, requested: &FaultKinds) -> (FaultKinds, FaultKinds) {
         let (supported, unsupported) =
             requested.0.iter().copied().partition(|kind| self.faults.0.contains(kind));
         (FaultKinds(supported), FaultKinds(unsupported))
@@ -92,7 +93,7 @@ impl Profile {
     ///
     /// # Errors
     /// Names the unsupported kinds.
-    pub fn check_faults(&self, faults: &FaultPlan) -> Result<(), Unsuitable> {
+    pub(crate) fn check_faults(&self, faults: &FaultPlan) -> Result<(), Unsuitable> {
         let (_, unsupported) = self.split_faults(&faults.kinds());
         if unsupported.0.is_empty() {
             return Ok(());

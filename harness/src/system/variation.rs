@@ -54,7 +54,6 @@ impl Variation {
     }
 
     /// Marks a setting of the clients, which has no reason to be small when the store's thresholds are.
-    #[doc(hidden)]
     #[must_use]
     pub fn for_clients(self) -> Self {
         Variation { is_threshold: false, ..self }
@@ -83,7 +82,7 @@ impl Variation {
     }
 
     /// Returns `name=value` for a random value, or `None` if there are no values.
-    pub fn generate(&self, rng: &mut impl Rng) -> Option<String> {
+    pub(crate) fn generate(&self, rng: &mut impl Rng) -> Option<String> {
         let value = match &self.values {
             Values::Choice(values) => values.choose(rng)?.clone(),
             Values::Range(range, _) if range.is_empty() => return None,

@@ -3,16 +3,16 @@
 use std::fmt::Debug;
 use std::time::Duration;
 
+use crate::live_run::runner::{Finished, RunnerError};
 use crate::plan::Plan;
-use crate::run::run_dir::RunDir;
-use crate::run::{Finished, RunnerError};
+use crate::run_files::run_dir::RunDir;
 
 /// Executes the runs of a system in virtual time, each of which needs a runtime of its own.
 pub trait VirtualTime: Debug + Send + Sync {
     /// Executes and checks `plan`.
     ///
     /// # Errors
-    /// Fails as a [`Runner`](crate::run::Runner) does, or if the nodes need real time.
+    /// Fails as a [`Runner`](crate::live_run::runner::Runner) does, or if the nodes need real time.
     fn run(
         &self,
         plan: &Plan,

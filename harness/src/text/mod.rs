@@ -1,8 +1,5 @@
 //! Reads and formats text for people: hand-written files, figures and shell commands.
 
-#[doc(hidden)]
 pub mod figures;
-#[doc(hidden)]
-pub mod shell;
-#[doc(hidden)]
+mod shell;
 pub mod text_file;

@@ -1,3 +1,1 @@
 //! Shell quoting for printed commands.
-
-pub use rashomon_checker::text::quote;

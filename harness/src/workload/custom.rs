@@ -4,7 +4,7 @@ use std::sync::{Mutex, PoisonError};
 
 use rand_chacha::ChaCha8Rng;
 use rashomon_checker::history::Value;
-use rashomon_checker::model::ModelProgram;
+use rashomon_checker::verdict::ModelProgram;
 
 use super::{Generator, Reads, Workload, nil};
 use crate::operation::Operation;
@@ -33,7 +33,6 @@ pub struct Custom {
     pub final_read: Option<String>,
     /// The user's commands, if they take the place of clients. A workload that was read from a plan
     /// lacks those that the store defines.
-    #[doc(hidden)]
     pub commands: Option<Commands>,
     /// The declarations of the commands' outages, as for `--unavailable`.
     pub(crate) outages: Vec<String>,

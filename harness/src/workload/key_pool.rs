@@ -10,7 +10,6 @@ use super::keys::key_name;
 /// Maelstrom's options for transaction and log workloads, with Maelstrom's defaults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-#[doc(hidden)]
 pub struct KeyOptions {
     /// The number of keys in use at a time.
     pub key_count: u32,

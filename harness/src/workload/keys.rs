@@ -6,7 +6,6 @@ use rashomon_checker::history::Value;
 
 /// A rotating set of keys, `x0`, `x1`, …
 #[derive(Debug)]
-#[doc(hidden)]
 pub struct Keys {
     hot: Vec<ActiveKey>,
     next: u32,

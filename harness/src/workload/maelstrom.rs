@@ -13,7 +13,8 @@ use super::key_pool::{KeyOptions, KeyPool};
 use super::keys::key_name;
 use super::messaging::kafka::KafkaGenerator;
 use super::{Generator, ONE_OBJECT, Reads, Workload, nil};
-use crate::operation::{Operation, Outcome, Step};
+use crate::operation::transaction::Step;
+use crate::operation::{Operation, Outcome};
 use crate::plan::Plan;
 
 pub(super) const ECHO: Workload = Workload {

@@ -5,39 +5,28 @@
 //! after a few hundred operations. Only a few keys are active at a time, so that clients contend
 //! for them. To add a workload, define a [`Workload`] in a new file and list it in [`ALL`].
 
-#[doc(hidden)]
 pub mod commands;
-mod custom;
-mod key_pool;
-mod keys;
-mod maelstrom;
-pub(crate) mod messaging;
-mod name;
-pub(crate) mod objects;
+pub mod custom;
+pub mod key_pool;
+pub mod keys;
+pub mod maelstrom;
+mod messaging;
+pub(crate) mod name;
+mod objects;
 mod result_shape;
-#[doc(hidden)]
 pub mod script;
-pub(crate) mod transactions;
-
-#[doc(hidden)]
-pub use transactions::bank;
+pub mod transactions;
 
 use std::fmt;
 
 use rand_chacha::ChaCha8Rng;
 use rashomon_checker::history::Value;
 
-use crate::operation::{Operation, Outcome, Step};
+use crate::operation::transaction::Step;
+use crate::operation::{Operation, Outcome};
+use keys::Keys;
 
-pub use custom::Custom;
-pub use key_pool::KeyOptions;
-pub use keys::Keys;
-#[doc(hidden)]
-pub use maelstrom::generator as maelstrom_generator;
-pub use name::{UnknownWorkload, WorkloadName};
-
-/// All built-in workloads, except those in [`MAELSTROM_ONLY`].
-#[doc(hidden)]
+/// All built-in workloads, except those in `MAELSTROM_ONLY`.
 pub static ALL: &[Workload] = &[
     objects::register::WORKLOAD,
     objects::delete::WORKLOAD,
@@ -58,20 +47,16 @@ pub static ALL: &[Workload] = &[
 ];
 
 /// Capability of systems whose clients can update values under a lock.
-#[doc(hidden)]
 pub const LOCKS: &str = "locks";
 
 /// Capability of systems whose clients can keep a watch open between operations.
-#[doc(hidden)]
 pub const LONG_WATCHES: &str = "long watches";
 
 /// Capability required by workloads that operate on a single object without a key.
-#[doc(hidden)]
 pub const ONE_OBJECT: &str = "one object without a key";
 
 /// Workloads that are available only for nodes that use Maelstrom's protocol.
-#[doc(hidden)]
-pub static MAELSTROM_ONLY: &[Workload] = &[
+pub(crate) static MAELSTROM_ONLY: &[Workload] = &[
     maelstrom::ECHO,
     maelstrom::UNIQUE_IDS,
     maelstrom::BROADCAST,
@@ -83,14 +68,13 @@ pub static MAELSTROM_ONLY: &[Workload] = &[
 
 /// The definition of a workload.
 #[derive(Debug)]
-#[doc(hidden)]
 pub struct Workload {
     /// The name on the command line.
     pub name: &'static str,
     /// One-line description.
     pub summary: &'static str,
     /// The model that histories are checked against, parsed as a
-    /// [`Subject`](crate::subject::Subject).
+    /// [`Subject`](rashomon_checker::verdict::subject::Subject).
     pub model: &'static str,
     /// The operations and capabilities that a system must support.
     pub functions: &'static [&'static str],
@@ -105,7 +89,6 @@ pub struct Workload {
 
 /// The way a workload's keys are read, in the final reads and by read-only clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub enum Reads {
     /// One key at a time, using the operation with this name.
     Each(&'static str),
@@ -172,7 +155,6 @@ pub trait Generator: fmt::Debug + Send {
     }
 
     /// Returns the set from which the generator picks its keys, if it has one.
-    #[doc(hidden)]
     fn keys_mut(&mut self) -> Option<&mut Keys> {
         None
     }
@@ -192,9 +174,10 @@ fn nil() -> Value {
 #[cfg(test)]
 mod tests {
     use rand::SeedableRng;
+    use rashomon_checker::verdict::subject::Subject;
 
     use super::*;
-    use crate::subject::Subject;
+    use crate::workload::name::WorkloadName;
 
     #[test]
     fn every_workload_generates_declared_operations_that_round_trip_as_text() {

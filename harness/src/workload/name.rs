@@ -5,12 +5,14 @@ use std::ops::Deref;
 use std::str::FromStr;
 
 use rashomon_checker::history::Value;
+use rashomon_checker::internal::verdict::check::self_checked::SELF_CHECKED;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::{ALL, Custom, Generator, MAELSTROM_ONLY, Reads, Workload};
+use super::custom::Custom;
+use super::{ALL, Generator, MAELSTROM_ONLY, Reads, Workload};
 use crate::operation::Operation;
-use crate::workload::commands::{Commands, SELF_CHECKED, outages};
+use crate::workload::commands::{Commands, outages};
 
 /// Separates a custom workload's name from its model in a plan.
 const MODEL_SEPARATOR: &str = ":model=";
@@ -67,9 +69,9 @@ pub struct WorkloadName {
 /// An error for an unknown workload or an invalid option.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
-#[doc(hidden)]
 pub struct UnknownWorkload(String);
 
+#[doc(hidden)]
 impl WorkloadName {
     pub(crate) const fn of(workload: &'static Workload) -> Self {
         WorkloadName { workload, custom: None, options: [None; 4] }
@@ -90,7 +92,7 @@ impl WorkloadName {
     ///
     /// # Errors
     /// Fails if the workload is unknown or an option is invalid.
-    pub fn among(own: &[WorkloadName], text: &str) -> Result<Self, UnknownWorkload> {
+    pub(crate) fn among(own: &[WorkloadName], text: &str) -> Result<Self, UnknownWorkload> {
         let (plain, declared) = outages::split_options(text);
         if !declared.is_empty() {
             let found = Self::among(own, &plain)?;
@@ -157,19 +159,16 @@ impl WorkloadName {
     }
 
     /// Returns the user's commands, if they take the place of clients.
-    #[doc(hidden)]
     pub fn commands(self) -> Option<&'static Commands> {
         self.custom?.commands.as_ref()
     }
 
     /// Returns whether commands check the store themselves, so that there is no model.
-    #[doc(hidden)]
     pub fn is_self_checked(self) -> bool {
         self.custom.is_some() && self.model == SELF_CHECKED
     }
 
     /// Returns this workload of commands, with `model` for the operations that they write.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_model(self, model: &str) -> Self {
         let Some(commands) = self.commands() else { return self };
@@ -177,13 +176,11 @@ impl WorkloadName {
     }
 
     /// Returns the declarations of which failures of the commands are outages.
-    #[doc(hidden)]
-    pub fn outages(self) -> &'static [String] {
+    pub(crate) fn outages(self) -> &'static [String] {
         self.custom.map_or(&[], |custom| &custom.outages)
     }
 
     /// Returns this workload of commands, with the further `declarations` of outages.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_outages(self, declarations: &[String]) -> Self {
         let Some(mut custom) = self.custom.cloned() else { return self };
@@ -196,7 +193,6 @@ impl WorkloadName {
     }
 
     /// Returns this workload without its declarations of outages.
-    #[doc(hidden)]
     #[must_use]
     pub fn without_outages(self) -> Self {
         let Some(mut custom) = self.custom.cloned() else { return self };
@@ -205,13 +201,11 @@ impl WorkloadName {
     }
 
     /// Returns the option that spells out the commands, unless the store defines the workload.
-    #[doc(hidden)]
     pub fn spelled_out_commands(self) -> Option<String> {
         self.commands()?.as_option()
     }
 
     /// Returns whether this is the default workload, even if it names the default `key-dist`.
-    #[doc(hidden)]
     pub fn is_default(mut self) -> bool {
         self.options[3].take_if(|key_dist| *key_dist != ZIPF);
         self == WorkloadName::default()
@@ -223,7 +217,7 @@ impl WorkloadName {
     }
 
     /// Creates a generator for this workload, with its options applied.
-    pub fn new_generator(self) -> Box<dyn Generator> {
+    pub(crate) fn new_generator(self) -> Box<dyn Generator> {
         let (mut generator, [keys, length, _, key_dist]) = ((self.generator)(), self.options);
         keys.into_iter().for_each(|count| _ = generator.set_key_count(count));
         length.into_iter().for_each(|length| _ = generator.set_max_txn_length(length));
@@ -243,7 +237,7 @@ impl WorkloadName {
     }
 
     /// Returns the final reads for `keys`.
-    pub fn final_reads(self, keys: &[Value]) -> Vec<Operation> {
+    pub(crate) fn final_reads(self, keys: &[Value]) -> Vec<Operation> {
         match (self.custom, self.reads) {
             (Some(Custom { final_read: None, .. }), _) => Vec::new(),
             (Some(_), Reads::Whole(f)) if !keys.is_empty() => Reads::Each(f).of(keys),
@@ -253,7 +247,6 @@ impl WorkloadName {
 
     /// Returns whether the workload can run on a store that cannot read an absent key: each operation has
     /// one key, and none removes it.
-    #[doc(hidden)]
     pub fn can_avoid_absent_keys(self) -> bool {
         let updates = ["write", "append", "add", "increment"];
         let has_plain_updates = updates.iter().any(|update| self.functions.contains(update));
@@ -361,6 +354,7 @@ mod tests {
     use rand_chacha::ChaCha8Rng;
 
     use super::*;
+    use crate::workload::custom::Custom;
 
     fn sample(text: &str) -> Vec<Operation> {
         let mut generator = text.parse::<WorkloadName>().expect(text).new_generator();

@@ -4,11 +4,15 @@
 //! In a history from elsewhere, such a result is an input error. In a run, the smoke test has shown
 //! that the client works, so the store returned a damaged value.
 
-use rashomon_checker::collections::Collection;
-use rashomon_checker::history::{Event, EventType, History, Process, Value};
+use rashomon_checker::History;
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::collections::Collection;
+use rashomon_checker::internal::history::event::{Event, EventType, Process};
 
-use super::WorkloadName;
-use crate::operation::{Operation, TRANSACTION, observes_state};
+use super::name::WorkloadName;
+use crate::operation::Operation;
+use crate::operation::functions::observes_state;
+use crate::operation::transaction::TRANSACTION;
 use crate::run::entry::Entry;
 
 impl WorkloadName {
@@ -47,12 +51,16 @@ fn is_readable_by(collection: &Collection, operation: &Operation, result: &Value
 mod tests {
     use rand::SeedableRng;
     use rand_chacha::ChaCha8Rng;
-    use rashomon_checker::verdict::{Extra, Spec};
+    use rashomon_checker::internal::verdict::spec::Extra;
+    use rashomon_checker::{History, Spec};
 
     use super::super::{ALL, MAELSTROM_ONLY};
     use super::*;
-    use crate::operation::{Answer, Outcome, Step};
-    use crate::run::Worker;
+    use crate::operation::functions::observes_state;
+    use crate::operation::transaction::Step;
+    use crate::operation::{Answer, Outcome};
+    use crate::run::clients::Worker;
+    use crate::workload::name::WorkloadName;
 
     const VALUES: &str = r#"null true -7 1.5 1e400 99999999999999999999999999999999999999999 ""
         "[1," [] [7] [null] ["a"] [[7]] [[0,7]] [["a",7]] [[0,7,7]] [{}] [{"events":7}]

@@ -16,12 +16,13 @@ use std::time::Duration;
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
-use rashomon_nemesis::{DurationError, TextDuration, parse_duration};
+use rashomon_nemesis::internal::language::duration::{DurationError, parse_duration};
+use rashomon_nemesis::internal::language::syntax::TextDuration;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::operation::{Operation, OperationError, Outcome};
-use crate::workload::WorkloadName;
+use crate::workload::name::WorkloadName;
 
 /// An operation with its scheduled time and client.
 #[derive(Clone, Debug, PartialEq)]
@@ -87,11 +88,6 @@ impl Script {
     /// Returns the operations, sorted by time.
     pub fn operations(&self) -> &[Planned] {
         &self.operations
-    }
-
-    /// Returns the operations of `client`, sorted by time.
-    pub fn of(&self, client: u16) -> impl Iterator<Item = &Planned> {
-        self.operations.iter().filter(move |planned| planned.client == client)
     }
 
     /// Returns how many clients the script needs, including its pool.
@@ -223,7 +219,7 @@ fn parse_line(text: &str) -> Result<Planned, LineError> {
 }
 
 /// Maximum number of clients in a script.
-pub const CLIENTS_MAX: u16 = 10_000;
+const CLIENTS_MAX: u16 = 10_000;
 
 impl Serialize for Script {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {

@@ -106,8 +106,10 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
+    use crate::inject::supervisor::Supervisor;
+    use crate::language::nodes::Node;
     use crate::os::child::SpawnEnvironment;
-    use crate::{Launch, Node, Supervisor};
+    use crate::os::process::Launch;
 
     #[tokio::test]
     async fn a_jump_in_either_direction_outlasts_the_shell_that_launches_a_node() {

@@ -1,17 +1,16 @@
 //! Injects faults into real processes, networks, clocks and disks, and heals them.
 
 #[cfg(target_os = "linux")]
-pub(crate) mod clock;
+pub mod clock;
 #[cfg(target_os = "linux")]
-pub(crate) mod disk;
+pub mod disk;
 #[cfg(target_os = "linux")]
-pub(crate) mod durable;
-pub(crate) mod external_clock;
+mod durable;
+mod external_clock;
 #[cfg(target_os = "linux")]
-#[doc(hidden)]
 pub mod hosts;
-pub(crate) mod injector;
-pub(crate) mod link;
-pub(crate) mod network;
+pub mod injector;
+pub mod link;
+pub mod network;
 #[cfg(target_os = "linux")]
-pub(crate) mod supervisor;
+pub mod supervisor;

@@ -1,4 +1,4 @@
-//! The [`Network`] trait, which lets an [`Injector`](crate::Injector) work with either proxies or
+//! The [`Network`] trait, which lets an [`Injector`](super::injector::Injector) work with either proxies or
 //! network namespaces.
 
 use std::future::Future;
@@ -15,7 +15,6 @@ use crate::language::grudge::Grudge;
 use crate::language::nodes::Node;
 
 /// The network between the nodes: either TCP proxies, or a virtual host for each node.
-#[doc(hidden)]
 pub trait Network: Send {
     /// Whether the processes are built-in nodes, which accept clock, disk and shutdown commands on
     /// their standard input. Other processes are stopped with SIGTERM.

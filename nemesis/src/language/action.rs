@@ -46,7 +46,6 @@ pub enum Action {
 
 /// A scheduled fault together with the action that it resolved to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct Resolved {
     /// The fault as written in the schedule, before roles such as `leader` were resolved.
     pub asked: Fault,

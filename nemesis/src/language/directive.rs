@@ -1,4 +1,4 @@
-//! Schedule steps that a plain [`Step`](crate::Step) cannot express: crash points, administrative
+//! Schedule steps that a plain [`Step`](super::schedule::Step) cannot express: crash points, administrative
 //! actions and custom faults.
 //!
 //! ```text
@@ -22,12 +22,11 @@ use crate::language::wait::{Event, Wait};
 
 /// An extension of a schedule step that a [`Fault`] cannot express: a crash point, an
 /// administrative action, a custom fault or a wait. Returned by
-/// [`Schedule::directive`](crate::Schedule::directive).
+/// [`Schedule::directive`](super::schedule::Schedule::directive).
 ///
 /// If the step injects no [`Fault`], its `fault` is the no-op `restart nobody`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
-#[doc(hidden)]
 pub enum Directive {
     /// Delays the step until a node reaches a crash point.
     When(When),
@@ -56,7 +55,6 @@ pub enum Directive {
 /// The crash point that triggers a step, and the action to take when a node reaches it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
-#[doc(hidden)]
 pub struct When {
     /// The nodes that are watched for the crash point. The first to reach it triggers the step.
     pub nodes: NodeSet,
@@ -80,7 +78,6 @@ pub struct When {
 /// The action to take after a thread has been suspended at a crash point.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
-#[doc(hidden)]
 pub enum Then {
     /// The step's fault is injected, and then the thread resumes.
     Fault,
@@ -104,7 +101,6 @@ impl Directive {
     }
 
     /// Returns the directive that injects the custom `fault` on `nodes`, for the time `lasts`.
-    #[doc(hidden)]
     pub fn inject(fault: String, nodes: NodeSet, lasts: Option<Duration>) -> Self {
         Directive::Inject { fault, nodes, lasts }
     }
@@ -176,7 +172,6 @@ impl Directive {
 impl When {
     /// Creates a crash point that `nodes` are watched for until the workload ends, and at which no
     /// thread is held.
-    #[doc(hidden)]
     pub fn new(nodes: NodeSet, point: CrashPoint, then: Then) -> Self {
         let (window, lasts) = (None, None);
         When { nodes, point, window, hold: Duration::ZERO, then, lasts, is_first_start: false }
@@ -210,7 +205,8 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::{FaultPlan, Schedule, Step};
+    use crate::language::schedule::{Schedule, Step};
+    use crate::random::plan::FaultPlan;
 
     fn schedule(text: &str) -> Schedule {
         text.parse().expect(text)

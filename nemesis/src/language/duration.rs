@@ -12,7 +12,6 @@ const NANOS_PER_SECOND: u64 = 1_000_000_000;
 /// An error from [`parse_duration`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
-#[doc(hidden)]
 pub enum DurationError {
     /// The text is not a non-negative number with an optional unit.
     #[error("invalid duration ({DURATION_SYNTAX_HINT})")]
@@ -26,7 +25,7 @@ pub enum DurationError {
 /// default unit is seconds. The result is rounded to the nearest nanosecond.
 ///
 /// ```
-/// # use rashomon_nemesis::parse_duration;
+/// # use rashomon_nemesis::internal::language::duration::parse_duration;
 /// # use std::time::Duration;
 /// assert_eq!(parse_duration("1.5m"), Ok(Duration::from_secs(90)));
 /// assert_eq!(parse_duration(".5"), Ok(Duration::from_millis(500)));
@@ -34,7 +33,6 @@ pub enum DurationError {
 ///
 /// # Errors
 /// Fails if the number or the unit is invalid, or if the value does not fit in a [`Duration`].
-#[doc(hidden)]
 pub fn parse_duration(text: &str) -> Result<Duration, DurationError> {
     let text = text.trim();
     let (number, unit) = text.split_at(text.trim_end_matches(char::is_alphabetic).len());
@@ -74,7 +72,9 @@ fn parse_decimal_exactly(number: &str, unit: u64) -> Option<Duration> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Directive, Schedule, TextDuration};
+    use crate::language::directive::Directive;
+    use crate::language::schedule::Schedule;
+    use crate::language::syntax::TextDuration;
 
     /// An example of every accepted duration syntax, with its value in nanoseconds.
     const VALID_DURATIONS: [(&str, u64); 17] = [

@@ -11,7 +11,6 @@ use crate::language::nodes::{Node, NodeSet};
 
 /// Whether a partition cuts links in both directions or only in one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[doc(hidden)]
 pub enum Direction {
     /// Both directions, written `|`.
     Both,
@@ -21,7 +20,7 @@ pub enum Direction {
 
 impl Direction {
     /// Returns the operator used in schedules: `|` or `->`.
-    pub fn sign(self) -> &'static str {
+    pub(crate) fn sign(self) -> &'static str {
         match self {
             Direction::Both => "|",
             Direction::One => "->",
@@ -31,12 +30,10 @@ impl Direction {
 
 /// The set of directed `(from, to)` links that a fault affects. The name comes from Jepsen.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-#[doc(hidden)]
 pub struct Grudge(BTreeSet<(Node, Node)>);
 
 /// A subset of a [`Grudge`]: all links from one set of nodes to another.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct Block {
     /// The senders.
     pub from: BTreeSet<Node>,
@@ -76,7 +73,7 @@ impl Grudge {
 
     /// Returns the links that separate the two halves of `order`, except for the middle node, which
     /// stays connected to both.
-    pub fn bridge(order: &[Node]) -> Self {
+    pub(crate) fn bridge(order: &[Node]) -> Self {
         let middle = order.len() / 2;
         let after = order.get(middle + 1..).unwrap_or_default();
         Grudge::between(&node_set(&order[..middle]), &node_set(after), Direction::Both)
@@ -84,7 +81,7 @@ impl Grudge {
 
     /// Arranges the nodes in a ring and returns the links between all but near neighbours, so that
     /// each node can reach a different majority. The result is empty for three nodes or fewer.
-    pub fn ring(order: &[Node]) -> Self {
+    pub(crate) fn ring(order: &[Node]) -> Self {
         let size = order.len();
         let majority = size / 2 + 1;
         // Number of neighbours on each side that a node needs to form a majority.

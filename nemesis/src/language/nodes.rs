@@ -67,7 +67,6 @@ impl_from_str_and_serde!(Node);
 
 /// The known state of the cluster when a fault is injected.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct Cluster {
     /// All members, whether up or down.
     pub nodes: BTreeSet<Node>,
@@ -108,14 +107,13 @@ impl Cluster {
     }
 
     /// Returns the size of the largest minority, which is strictly less than half of the cluster.
-    pub fn minority(&self) -> usize {
+    fn minority(&self) -> usize {
         self.nodes.len().saturating_sub(1) / 2
     }
 }
 
 /// One element of a [`NodeSet`]: a node, a role, or a number of random nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[doc(hidden)]
 pub enum Pick {
     /// A specific node.
     Node(Node),
@@ -217,7 +215,6 @@ impl fmt::Display for Pick {
 ///
 /// The text form is comma-separated, and the empty set is written `nobody`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-#[doc(hidden)]
 pub struct NodeSet(pub Vec<Pick>);
 
 impl NodeSet {
@@ -226,19 +223,8 @@ impl NodeSet {
         NodeSet(nodes.into_iter().map(Pick::Node).collect())
     }
 
-    /// Resolves the set to concrete nodes, choosing only among `candidates`.
-    pub fn resolve_among(
-        &self,
-        candidates: BTreeSet<Node>,
-        cluster: &Cluster,
-        rng: &mut ChaCha8Rng,
-    ) -> BTreeSet<Node> {
-        self.resolve_with(candidates, (cluster, &Roles::default()), rng)
-    }
-
-    /// Like [`resolve_among`](Self::resolve_among), with the state that selectors such as `victim`
-    /// need.
-    #[doc(hidden)]
+    /// Resolves the set to concrete nodes, choosing only among `candidates`. Selectors such as
+    /// `victim` need the `roles`.
     pub fn resolve_with(
         &self,
         candidates: BTreeSet<Node>,
@@ -415,7 +401,7 @@ impl<'a> NodeSetResolver<'a> {
 
 #[cfg(test)]
 mod tests {
-    use crate::Schedule;
+    use crate::language::schedule::Schedule;
 
     /// Every position of a node set in a schedule, as `X`.
     const STEPS: [&str; 11] = [

@@ -10,7 +10,6 @@ const FIRST_CODE: u16 = 0xF000;
 /// A selector for the nodes that are in a certain state. Convert it to a [`Pick`] to use it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
-#[doc(hidden)]
 pub enum Role {
     /// The nodes that the last step stopped, restarted, cut off or otherwise acted on. Before any
     /// such step, a random node.
@@ -70,7 +69,6 @@ pub struct Roles {
     /// The nodes that selectors neither count nor select, except for `rest` in a partition.
     pub spared: BTreeSet<Node>,
     /// The nodes that are preferred in place of an unknown leader.
-    #[doc(hidden)]
     pub stand_ins: BTreeSet<Node>,
 }
 
@@ -80,7 +78,9 @@ mod tests {
     use rand_chacha::ChaCha8Rng;
 
     use super::*;
-    use crate::{Action, Cluster, Fault};
+    use crate::language::action::Action;
+    use crate::language::fault::Fault;
+    use crate::language::nodes::Cluster;
 
     #[test]
     fn roles_select_among_the_nodes_that_a_fault_can_act_on() {

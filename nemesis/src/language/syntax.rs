@@ -42,7 +42,6 @@ pub enum ParseError {
 
 impl ParseError {
     /// Returns whether the error is in place of a node, where a store's own name may be valid.
-    #[doc(hidden)]
     pub fn expects_nodes(&self) -> bool {
         matches!(self, ParseError::Unexpected { expected, .. } if expected.contains("nodes"))
     }
@@ -389,7 +388,6 @@ pub(crate) fn unquote_token(token: &str) -> Option<String> {
 
 /// A duration that is read in any form that [`parse_duration`] accepts, and printed in seconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
-#[doc(hidden)]
 pub struct TextDuration(pub Duration);
 
 impl TextDuration {

@@ -4,7 +4,7 @@
 //! digests use the original one, so that their bytes are the same in every release.
 //!
 //! ```
-//! use rashomon_nemesis::verbs;
+//! use rashomon_nemesis::internal::language::verbs;
 //! assert_eq!(verbs::current("leap"), "clock-jump");
 //! assert_eq!(verbs::to_original("at 1s full-disk n1"), "at 1s fill n1");
 //! ```
@@ -78,7 +78,9 @@ fn replace_verbs<'a>(text: &'a str, replace: impl Fn(&str, &'a str) -> &'a str) 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Action, Fault, Schedule};
+    use crate::language::action::Action;
+    use crate::language::fault::Fault;
+    use crate::language::schedule::Schedule;
 
     /// Example arguments for each fault keyword in [`RENAMED_VERBS`].
     const EXAMPLE_ARGUMENTS: [&str; 8] =

@@ -23,7 +23,6 @@ use crate::language::syntax::{Cursor, ParseError, display_short_time, parse_jitt
 /// A step that delays the rest of the sequence.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
-#[doc(hidden)]
 pub struct Wait {
     /// The event that ends the wait early.
     pub event: Option<Event>,
@@ -36,7 +35,6 @@ pub struct Wait {
 /// An event that a sequence can wait for.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
-#[doc(hidden)]
 pub enum Event {
     /// A leader has been elected since the last step that was not a wait.
     Election,

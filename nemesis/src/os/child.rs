@@ -14,7 +14,11 @@ use tokio::process::ChildStdin;
 use tokio::sync::watch;
 
 #[cfg(target_os = "linux")]
-use crate::inject::hosts::{ConfinedHost, LoopbackHost, Watcher};
+use crate::inject::hosts::confinement::ConfinedHost;
+#[cfg(target_os = "linux")]
+use crate::inject::hosts::confinement::watcher::Watcher;
+#[cfg(target_os = "linux")]
+use crate::inject::hosts::loopback::host::LoopbackHost;
 #[cfg(target_os = "linux")]
 use crate::inject::supervisor::Supervisor;
 use crate::os::crash_signal::CrashSignal;
@@ -190,7 +194,7 @@ impl SpawnEnvironment {
         #[cfg(target_os = "linux")]
         if let Some(supervisor) = &self.supervisor {
             let has_image = self.host.as_ref().is_some_and(ConfinedHost::has_image);
-            crate::inject::supervisor::disable_leak_detection(&mut command, !has_image);
+            crate::inject::supervisor::sanitizers::disable_leak_detection(&mut command, !has_image);
             return Ok(Spawned::Waiting(command.spawn()?, supervisor.clone()));
         }
         tokio::process::Command::from(command).kill_on_drop(true).spawn().map(Spawned::Running)

@@ -18,12 +18,13 @@ use crate::os::child::{Child, SpawnEnvironment};
 use crate::os::process_group::ProcessGroup;
 
 /// The command line and environment of a [`Guest`].
-#[doc(hidden)]
 #[derive(Clone, Debug, Default)]
 pub struct GuestCommand {
     /// The name by which the crash point `runs NAME` refers to the command.
     pub name: String,
+    /// The executable.
     pub program: PathBuf,
+    /// Its arguments.
     pub args: Vec<OsString>,
     /// Variables in addition to those of the harness, or of the node's container.
     pub variables: Vec<(OsString, OsString)>,
@@ -32,7 +33,6 @@ pub struct GuestCommand {
 }
 
 /// A running command. Dropping it kills the command's process group.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct Guest {
     process: Arc<Mutex<GuestProcess>>,

@@ -9,7 +9,6 @@ use std::time::Duration;
 /// Returns the memory in bytes used by a process and its descendants, or `None` if it has exited or
 /// the figure is unavailable.
 #[cfg(target_os = "linux")]
-#[doc(hidden)]
 pub fn memory_of(pid: u32) -> Option<u64> {
     let parts = process_trees(&[pid])
         .into_iter()
@@ -21,7 +20,6 @@ pub fn memory_of(pid: u32) -> Option<u64> {
 /// Returns the memory in bytes used by the current process, excluding the nodes that it has
 /// started.
 #[cfg(target_os = "linux")]
-#[doc(hidden)]
 pub fn own_memory() -> Option<u64> {
     process_memory(i32::try_from(std::process::id()).ok()?)
 }

@@ -24,7 +24,8 @@ use crate::language::fault::node_fault::Percent;
 use crate::language::nodes::Node;
 use crate::os::child::{Child, LogCopier, SpawnEnvironment};
 use crate::os::guest::{Guest, GuestCommand, Guests};
-use crate::os::journal::{CleanupJournal, Identity, JournalEntry, JournalError, Resource};
+use crate::os::journal::identity::Identity;
+use crate::os::journal::{CleanupJournal, JournalEntry, JournalError, Resource};
 use crate::os::process_set::{ProcessSet, has_released_files};
 
 /// Length of one run-and-pause cycle of a throttled process.
@@ -36,7 +37,6 @@ const SIGNAL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The command line and paths with which a node is started and restarted.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct Launch {
     /// The path of the binary.
     pub program: PathBuf,
@@ -50,7 +50,6 @@ pub struct Launch {
 
 /// An error from managing a node's process.
 #[derive(Debug, thiserror::Error)]
-#[doc(hidden)]
 pub enum ProcessError {
     /// The log file cannot be opened.
     #[error("{node}: cannot open its log {}: {source}", path.display())]
@@ -87,7 +86,6 @@ pub enum ProcessError {
 
 /// The process of a node, either running or stopped and ready to be restarted.
 #[derive(Debug)]
-#[doc(hidden)]
 pub struct NodeProcess {
     node: Node,
     launch: Launch,
@@ -128,7 +126,7 @@ impl NodeProcess {
         Self::start_with_journal(node, launch, &CleanupJournal::none())
     }
 
-    /// Starts a node and records it in `journal`, so that [`heal`](crate::heal) can stop it if the
+    /// Starts a node and records it in `journal`, so that [`heal`](super::journal::heal::heal) can stop it if the
     /// current process is killed.
     ///
     /// # Errors
@@ -338,7 +336,7 @@ impl NodeProcess {
     ///
     /// # Errors
     /// Fails if the status of the process cannot be queried.
-    pub fn throttle(&mut self, share: Percent) -> Result<bool, ProcessError> {
+    pub(crate) fn throttle(&mut self, share: Percent) -> Result<bool, ProcessError> {
         let Some(pid) = self.running_pid()? else { return Ok(false) };
         self.throttle.abort_all();
         self.is_paused = false;
@@ -400,7 +398,7 @@ impl NodeProcess {
     ///
     /// # Errors
     /// Fails if the signal cannot be sent.
-    pub fn terminate(&mut self) -> Result<bool, ProcessError> {
+    pub(crate) fn terminate(&mut self) -> Result<bool, ProcessError> {
         self.send_signal(self.environment.stop_signal())
     }
 
@@ -439,7 +437,7 @@ impl NodeProcess {
     ///
     /// # Errors
     /// Fails if the process is running but the write fails.
-    pub async fn send_line(&mut self, line: &str) -> Result<bool, ProcessError> {
+    pub(crate) async fn send_line(&mut self, line: &str) -> Result<bool, ProcessError> {
         if self.exited()?.is_some() {
             return Ok(false);
         }
@@ -468,7 +466,7 @@ impl NodeProcess {
     ///
     /// # Errors
     /// Fails if the signal cannot be sent.
-    pub fn start_kill(&mut self) -> Result<(), ProcessError> {
+    pub(crate) fn start_kill(&mut self) -> Result<(), ProcessError> {
         if self.exited()?.is_some() {
             return Ok(());
         }
@@ -503,7 +501,7 @@ impl NodeProcess {
     ///
     /// # Errors
     /// Fails if the process cannot be resumed.
-    pub async fn start_stop(&mut self) -> Result<(), ProcessError> {
+    pub(crate) async fn start_stop(&mut self) -> Result<(), ProcessError> {
         self.lift_limits().await?;
         self.stdin_pipe = None;
         Ok(())
@@ -513,7 +511,10 @@ impl NodeProcess {
     ///
     /// # Errors
     /// Fails if the process cannot be waited for or killed.
-    pub async fn wait_or_kill(&mut self, grace: Duration) -> Result<ExitStatus, ProcessError> {
+    pub(crate) async fn wait_or_kill(
+        &mut self,
+        grace: Duration,
+    ) -> Result<ExitStatus, ProcessError> {
         match tokio::time::timeout(grace, self.wait()).await {
             Ok(ended) => ended,
             Err(_) => self.kill().await,

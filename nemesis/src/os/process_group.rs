@@ -9,7 +9,6 @@ use tokio::process::{Child, Command};
 ///
 /// The group's id can be reused once its leader is reaped and its other processes have exited. So a
 /// group is killed at most once, and gets no signal afterwards.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct ProcessGroup {
     /// The group's id, until the group is killed or released.

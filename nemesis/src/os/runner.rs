@@ -12,7 +12,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::process::{Child, Command};
 
 #[cfg(target_os = "linux")]
-use crate::inject::hosts::Confinement;
+use crate::inject::hosts::confinement::Confinement;
 use crate::os::process_group::ProcessGroup;
 
 /// Maximum number of bytes that are kept of each output stream. Older output is dropped.

@@ -13,7 +13,6 @@ use tokio::net::UnixDatagram;
 
 /// The sockets of a runtime. It must be dropped with the runtime.
 #[derive(Debug)]
-#[doc(hidden)]
 pub struct RuntimeSockets {
     /// The file that describes the runtime's epoll instance.
     epoll_info: PathBuf,

@@ -49,7 +49,7 @@ impl ToolError {
 }
 
 /// Whether this process is root on the machine, not only in a user namespace.
-pub fn is_real_root() -> bool {
+fn is_real_root() -> bool {
     let map = std::fs::read_to_string("/proc/self/uid_map").unwrap_or_default();
     let is_initial_namespace = map.split_whitespace().eq(["0", "0", "4294967295"]);
     is_initial_namespace && rustix::process::geteuid().is_root()
@@ -58,7 +58,7 @@ pub fn is_real_root() -> bool {
 /// Returns whether this process is in a sandbox that lacks namespaces.
 pub fn lacks_namespaces() -> bool {
     #[cfg(target_os = "linux")]
-    return !crate::hosts::has_namespaces();
+    return !crate::inject::hosts::loopback::sandbox::has_namespaces();
     #[cfg(not(target_os = "linux"))]
     false
 }

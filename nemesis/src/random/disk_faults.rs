@@ -11,7 +11,6 @@ use crate::random::generate::FaultKind;
 use crate::random::step_order::FaultSteps;
 
 /// The faults that the kind `disk` is limited to.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct DiskFaults {
     /// Whether disks are filled, besides losing power.

@@ -43,6 +43,7 @@ pub enum FaultKind {
     Cpu,
 }
 
+#[doc(hidden)]
 impl FaultKind {
     /// All fault kinds.
     pub const ALL: [FaultKind; 9] = [

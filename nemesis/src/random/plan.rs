@@ -57,6 +57,7 @@ pub enum FaultPlan {
     Given(Schedule),
 }
 
+#[doc(hidden)]
 impl FaultPlan {
     /// Returns the steps in time order, each with its index. Random steps are generated lazily, and
     /// equal those of [`Schedule::generate`] or [`Mixture::schedule`].
@@ -105,7 +106,6 @@ impl FaultPlan {
     }
 
     /// Returns the schedule, unless the faults are random.
-    #[doc(hidden)]
     pub fn explicit_schedule(&self) -> Option<&Schedule> {
         match self {
             FaultPlan::Drawn { .. } => None,
@@ -168,13 +168,11 @@ impl FaultPlan {
     }
 
     /// Returns `true` if the schedule has the line `track first-start`.
-    #[doc(hidden)]
     pub fn tracks_first_start(&self) -> bool {
         self.explicit_schedule().is_some_and(Schedule::tracks_first_start)
     }
 
     /// Returns `true` if the schedule has the line `allow async-io`.
-    #[doc(hidden)]
     pub fn allows_async_io(&self) -> bool {
         self.explicit_schedule().is_some_and(Schedule::allows_async_io)
     }
@@ -225,7 +223,6 @@ impl FaultPlan {
 
 /// Iterator over the steps of a [`FaultPlan`] in time order, each with its index.
 #[derive(Clone, Debug)]
-#[doc(hidden)]
 pub struct Steps(std::iter::Enumerate<TimeOrderedSteps<StepSource>>);
 
 impl Iterator for Steps {

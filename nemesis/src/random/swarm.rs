@@ -22,7 +22,6 @@ use crate::random::step_order::{FaultSteps, in_time_order};
 /// 0.8s, calm 1.5s`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(with = "String"))]
-#[doc(hidden)]
 pub struct Mixture {
     /// The fault kinds of the run and their relative frequencies.
     pub weights: BTreeMap<FaultKind, u8>,
@@ -71,7 +70,7 @@ impl Mixture {
     }
 
     /// Returns the fault kinds in the mixture.
-    pub fn kinds(&self) -> FaultKinds {
+    pub(crate) fn kinds(&self) -> FaultKinds {
         FaultKinds(self.weights.keys().copied().collect())
     }
 

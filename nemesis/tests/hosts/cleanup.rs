@@ -8,8 +8,11 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use rashomon_nemesis::hosts::{self, Hosts, HostsError, sandbox};
-use rashomon_nemesis::{Action, Injector, Launch, Node, NodeProcess};
+use rashomon_nemesis::internal::inject::hosts::sandbox::sandbox;
+use rashomon_nemesis::internal::inject::hosts::{self, Hosts, HostsError};
+use rashomon_nemesis::internal::inject::injector::Injector;
+use rashomon_nemesis::internal::os::process::{Launch, NodeProcess};
+use rashomon_nemesis::{Action, Node};
 use rashomon_prerequisite::{Need, has};
 
 use crate::support::{

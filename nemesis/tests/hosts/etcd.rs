@@ -4,10 +4,12 @@ use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
 
-use rashomon_nemesis::hosts::Hosts;
-use rashomon_nemesis::{
-    Action, InjectError, Injector, Launch, LinkImpact, Node, NodeProcess, Outcome,
-};
+use rashomon_nemesis::internal::inject::hosts::Hosts;
+use rashomon_nemesis::internal::inject::injector::outcome::Outcome;
+use rashomon_nemesis::internal::inject::injector::{InjectError, Injector};
+use rashomon_nemesis::internal::inject::link::LinkImpact;
+use rashomon_nemesis::internal::os::process::{Launch, NodeProcess};
+use rashomon_nemesis::{Action, Node};
 use serde_json::{Value, json};
 
 use crate::support::sandboxed;

@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, TcpListener, TcpStream, UdpSocket};
 use std::time::Duration;
 
 use rashomon_nemesis::Node;
-use rashomon_nemesis::hosts::{CONTROL, Hosts};
+use rashomon_nemesis::internal::inject::hosts::{CONTROL, Hosts};
 
 use crate::links::{SILENCE_TIMEOUT, TIMEOUT, impact, inject, receive, round_trip, send, transfer};
 use crate::support::sandboxed;

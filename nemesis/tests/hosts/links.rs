@@ -4,8 +4,9 @@ use std::io::{ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::time::{Duration, Instant};
 
-use rashomon_nemesis::hosts::{CONTROL, Hosts, HostsError};
-use rashomon_nemesis::{Action, Grudge, LinkFault, LinkImpact, Node};
+use rashomon_nemesis::internal::inject::hosts::{CONTROL, Hosts, HostsError};
+use rashomon_nemesis::internal::inject::link::LinkImpact;
+use rashomon_nemesis::{Action, Grudge, LinkFault, Node};
 
 use crate::support::sandboxed;
 

@@ -4,8 +4,11 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use rashomon_nemesis::hosts::Hosts;
-use rashomon_nemesis::{Injector, KeptFaults, Launch, Node, NodeFault, NodeProcess, Percent};
+use rashomon_nemesis::internal::inject::hosts::Hosts;
+use rashomon_nemesis::internal::inject::injector::Injector;
+use rashomon_nemesis::internal::language::fault::node_fault::KeptFaults;
+use rashomon_nemesis::internal::os::process::{Launch, NodeProcess};
+use rashomon_nemesis::{Node, NodeFault, Percent};
 
 use crate::support::sandboxed;
 

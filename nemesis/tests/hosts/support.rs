@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::{Command, Output};
 use std::time::Duration;
 
-use rashomon_nemesis::hosts::sandbox;
+use rashomon_nemesis::internal::inject::hosts::sandbox::sandbox;
 use rashomon_prerequisite::{Need, has};
 
 /// Environment variable of a re-executed test. Its value is the test's name and a unique suffix.

@@ -10,10 +10,14 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
-use rashomon_nemesis::{
-    Action, Cluster, Fault, FaultKind, FaultKinds, Grudge, LinkFault, Node, Outcome, ParseError,
-    Resolved, Schedule, Step,
-};
+use rashomon_nemesis::internal::inject::injector::outcome::Outcome;
+use rashomon_nemesis::internal::language::action::Resolved;
+use rashomon_nemesis::internal::language::fault::Fault;
+use rashomon_nemesis::internal::language::nodes::Cluster;
+use rashomon_nemesis::internal::language::schedule::Step;
+use rashomon_nemesis::internal::language::syntax::ParseError;
+use rashomon_nemesis::{Action, FaultKind, FaultKinds, Grudge, LinkFault, Node, Schedule};
+
 use strategies::{SIZE, cluster, fault, full_cluster, schedule};
 
 fn resolve(fault: &Fault, cluster: &Cluster, seed: u64) -> Resolved {
@@ -393,7 +397,7 @@ fn every_and_for_expand_to_steps() {
 
 #[test]
 fn scopes_survive_printing_and_editing() {
-    use rashomon_nemesis::Scope;
+    use rashomon_nemesis::internal::language::schedule::Scope;
 
     let text =
         "at 2s steady n1, leader; every 1s until 2s kill leader for 1s; at 0s pause n2 for 9s";

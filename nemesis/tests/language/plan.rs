@@ -5,7 +5,11 @@ use std::time::Duration;
 
 use proptest::prelude::*;
 use rand::Rng;
-use rashomon_nemesis::{Fault, FaultKind, FaultKinds, FaultPlan, Mixture, Schedule, Step};
+use rashomon_nemesis::internal::language::fault::Fault;
+use rashomon_nemesis::internal::language::schedule::Step;
+use rashomon_nemesis::internal::language::verbs::to_original;
+use rashomon_nemesis::internal::random::swarm::Mixture;
+use rashomon_nemesis::{FaultKind, FaultKinds, FaultPlan, Schedule};
 use serde::{Deserialize, Serialize};
 
 use crate::language::strategies::schedule;
@@ -127,8 +131,7 @@ fn steps_of_a_very_long_run_are_generated_lazily() {
 #[test]
 #[ignore = "gate"]
 fn the_schedules_of_seeds_are_stable() {
-    let recorded =
-        |schedule: &Schedule| rashomon_nemesis::verbs::to_original(&schedule.to_string());
+    let recorded = |schedule: &Schedule| to_original(&schedule.to_string());
     let (mut rounds, mut mixtures) = (crc32fast::Hasher::new(), crc32fast::Hasher::new());
     for seed in 0..1000 {
         let chosen = FaultKind::ALL.into_iter().enumerate().filter(|(bit, _)| seed >> bit & 1 == 1);

@@ -5,9 +5,11 @@ use std::time::Duration;
 
 use proptest::collection::{btree_set, vec};
 use proptest::prelude::*;
+use rashomon_nemesis::internal::language::fault::{Fault, Partition, Split};
+use rashomon_nemesis::internal::language::nodes::{Cluster, NodeSet, Pick};
+use rashomon_nemesis::internal::language::schedule::{Step, Trigger};
 use rashomon_nemesis::{
-    Cluster, Direction, Fault, FileFault, LinkFault, Node, NodeFault, NodeSet, Part, Partition,
-    Percent, Pick, Rate, Schedule, Shutdown, Split, Step, Trigger,
+    Direction, FileFault, LinkFault, Node, NodeFault, Part, Percent, Rate, Schedule, Shutdown,
 };
 
 pub(crate) const SIZE: u16 = 7;

@@ -1,24 +1,27 @@
 //! Formats a campaign's summary as text, as Markdown for a CI job, and as JUnit XML.
 //!
 //! Violations come last, once per kind, each with the command that reproduces it.
-#![doc(hidden)]
 
-mod view;
+pub mod view;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 use std::path::Path;
 
-use rashomon_harness::campaign::{Cell, Ending, Kind, Record, Row, Shard, Summary, Triaged};
-use rashomon_harness::figures::{count, many};
+use rashomon_harness::internal::search::campaign::plan::Shard;
+use rashomon_harness::internal::search::campaign::summary::{Kind, Row, Summary};
+use rashomon_harness::internal::search::campaign::triaged::Triaged;
+use rashomon_harness::internal::search::triage::checks::CheckReport;
+use rashomon_harness::internal::search::triage::evidence::{Evidence, Line};
+use rashomon_harness::internal::search::triage::record::{Cell, Ending, Record};
+use rashomon_harness::internal::text::figures::{count, many};
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_harness::triage::{CheckReport, Evidence, Line};
-pub use view::view;
 
 use crate::cases::{self, Case, Suite};
-use crate::document::to_plain_text;
+use crate::document::look::Look;
+use crate::document::terminal::to_plain_text;
 use crate::summary::outcomes::OutcomeGrid;
-use crate::terminal::{Detail, Look};
+use view::view;
 
 /// Formats a campaign's outcome counts as a text table, by store and workload.
 pub fn table(cells: &[Row]) -> String {
@@ -26,17 +29,12 @@ pub fn table(cells: &[Row]) -> String {
 }
 
 /// Formats a campaign's summary for the terminal. `place` is the campaign's directory.
-pub fn text(summary: &Summary, place: &str) -> String {
-    triaged_text(&summary.into(), place)
-}
-
-/// Like [`text`], with the evidence of each violation and the known issues.
 pub fn triaged_text(triaged: &Triaged, place: &str) -> String {
     view(triaged, Some(place)).to_styled(&Look::default()).into_ansi()
 }
 
 /// Summarises the campaign's result in one line.
-pub fn sentence(summary: &Summary) -> String {
+pub(crate) fn sentence(summary: &Summary) -> String {
     let (counts, mut text) = (summary.counts, headline(&summary.into()));
     // The headline then counts only the valid runs.
     if summary.kinds.is_empty() && (1..counts.runs()).contains(&counts.valid) {
@@ -116,33 +114,13 @@ pub fn short(why: &str) -> String {
 
 /// Truncates each line of the reason why a run has no verdict. A run that fails to start has no
 /// report, and the node's error is on the last line.
-pub fn short_lines(why: &str) -> Vec<String> {
+pub(crate) fn short_lines(why: &str) -> Vec<String> {
     why.lines().map(short).collect()
 }
 
-/// Formats the summary as Markdown, for a CI job.
-pub fn markdown(summary: &Summary) -> String {
-    triaged_markdown(&summary.into())
-}
-
-/// Like [`markdown`], with the evidence of each violation and the known issues.
-pub fn triaged_markdown(triaged: &Triaged) -> String {
-    view(triaged, None).markdown(Detail::Normal)
-}
-
-/// Formats the runs as JUnit XML, with one suite per store and one case per run.
-pub fn junit(runs: &[&Record]) -> String {
-    let lines = Vec::from_iter(runs.iter().map(|run| Line::from((*run).clone())));
-    junit_of_lines(&Vec::from_iter(&lines))
-}
-
-/// Like [`junit`]. A run whose only violations are known issues is skipped. Each of the user's
-/// tests, commands and assertions that failed has a case of its own.
-pub fn junit_of_lines(runs: &[&Line]) -> String {
-    junit_with_verdict(runs, Ending::Valid, "")
-}
-
-/// Like [`junit_of_lines`]. If the `verdict` of all runs together is not VALID although no case
+/// Formats the runs as JUnit XML, with one suite per store and one case per run. A run whose only
+/// violations are known issues is skipped. Each of the user's tests, commands and assertions that
+/// failed has a case of its own. If the `verdict` of all runs together is not VALID although no case
 /// fails, as when a shard is missing, one more case fails with the reason `why`.
 pub fn junit_with_verdict(runs: &[&Line], verdict: Ending, why: &str) -> String {
     let mut suites: BTreeMap<String, Vec<Case>> = BTreeMap::new();
@@ -224,8 +202,12 @@ fn case_of_check(check: &CheckReport<'_>, run: &Record, place: &str, check_count
 
 #[cfg(test)]
 mod tests {
-    use rashomon_harness::campaign::{Part, Plan, Signature, Slot};
-    use rashomon_harness::comparison::plan::Mode;
+    use crate::document::look::Detail;
+    use rashomon_harness::internal::judge::signature::Signature;
+    use rashomon_harness::internal::search::campaign::plan::{Part, Plan, Shard, Slot};
+    use rashomon_harness::internal::search::campaign::summary::Summary;
+    use rashomon_harness::internal::search::comparison::plan::Mode;
+    use rashomon_harness::internal::search::triage::record::{Cell, Ending, Record};
 
     use super::*;
 
@@ -264,10 +246,15 @@ mod tests {
         (plan, records)
     }
 
+    fn junit(runs: &[&Record]) -> String {
+        let lines: Vec<Line> = runs.iter().map(|run| Line::from((*run).clone())).collect();
+        junit_with_verdict(&lines.iter().collect::<Vec<_>>(), Ending::Valid, "")
+    }
+
     #[test]
     fn violations_of_one_kind_are_reported_once() {
         let (plan, records) = sample_campaign();
-        let text = text(&Summary::of(&plan, Shard::WHOLE, &records), "out");
+        let text = triaged_text(&(&Summary::of(&plan, Shard::WHOLE, &records)).into(), "out");
         let lines: Vec<&str> = text.lines().collect();
         assert!(lines.contains(&"raft with stale|read   7 ok  3 ✗   10 ok"), "{text}");
         assert!(lines.contains(&"paxos                  9 ok  1 !"), "{text}");
@@ -314,7 +301,7 @@ mod tests {
         let (plan, records) = sample_campaign();
         let mut summary = Summary::of(&plan, Shard::WHOLE, &records);
         summary.kinds[0].first.run = Some("run#4".into());
-        let page = crate::html::campaign::render(&summary);
+        let page = view(&(&summary).into(), None).page();
         for expected in [
             "3 violations of 1 kind in 30 runs",
             "<td>7 ok, 3 ✗</td>",
@@ -330,7 +317,8 @@ mod tests {
     #[test]
     fn markdown_and_junit_include_every_result() {
         let (plan, records) = sample_campaign();
-        let text = markdown(&Summary::of(&plan, Shard::WHOLE, &records));
+        let summary = Summary::of(&plan, Shard::WHOLE, &records);
+        let text = view(&(&summary).into(), None).markdown(Detail::Normal);
         assert!(text.contains("| raft with stale\\|read | 7 ok  3 ✗ | 10 ok |"), "{text}");
         assert!(text.contains("```text\nexample    seed 4: process 1 read <5>"), "{text}");
         let xml = junit(&records.iter().collect::<Vec<_>>());

@@ -2,13 +2,18 @@
 
 use std::path::Path;
 
-use rashomon_harness::campaign::{Identified, Kind, MinimisedRun, Past, Trend, Triaged};
-use rashomon_harness::figures::{count, many};
+use rashomon_harness::internal::search::campaign::minimised::MinimisedRun;
+use rashomon_harness::internal::search::campaign::summary::Kind;
+use rashomon_harness::internal::search::campaign::trend::{Past, Trend};
+use rashomon_harness::internal::search::campaign::triaged::{Identified, Triaged};
+use rashomon_harness::internal::text::figures::{count, many};
 
 use super::{headline, remarks};
 use crate::comparison::format_interval;
+use crate::summary::entry::{Entry, REPORT_FILE};
+use crate::summary::fact::Fact;
 use crate::summary::outcomes::OutcomeGrid;
-use crate::summary::{Entry, Fact, Note, REPORT_FILE, SummaryView, Topic, leftovers, tally};
+use crate::summary::{Note, SummaryView, Topic, leftovers, tally};
 
 /// Returns the summary of a campaign. The paths of reports start with the directory `place`, or
 /// else are relative to the campaign's directory.

@@ -2,17 +2,19 @@
 
 use std::collections::BTreeMap;
 
-use rashomon_harness::comparison::Comparison;
-use rashomon_harness::comparison::hierarchy::GuaranteeSummary;
-use rashomon_harness::comparison::summary::StoreSummary;
-use rashomon_harness::guarantees::Status;
+use rashomon_checker::internal::verdict::guarantees::Status;
+use rashomon_harness::internal::search::comparison::Comparison;
+use rashomon_harness::internal::search::comparison::hierarchy::GuaranteeSummary;
+use rashomon_harness::internal::search::comparison::summary::StoreSummary;
 
 use super::figure::add_figures;
 use super::{
     WORKLOAD_MARK, WORKLOAD_NOTE, common_status, describe_shared_inputs, differing_guarantees,
     headline, status_words, store_row,
 };
-use crate::document::{Block, Column, Table, to_plain_text};
+use crate::document::Block;
+use crate::document::table::{Column, Table};
+use crate::document::terminal::to_plain_text;
 
 /// Width of the first column, which holds the row labels.
 const LABEL_WIDTH: usize = 41;

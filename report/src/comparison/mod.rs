@@ -1,24 +1,25 @@
 //! Formats a comparison for the terminal: a one-screen summary, and details for `--verbose`.
-#![doc(hidden)]
 
 mod details;
 pub(crate) mod figure;
 mod summary;
 
-use rashomon_checker::transactions::Level;
-use rashomon_harness::comparison::Comparison;
-use rashomon_harness::comparison::anomalies::{AnomalyCount, AnomalyKind, Uncounted};
-use rashomon_harness::comparison::hierarchy::{GuaranteeSummary, Interval};
-use rashomon_harness::comparison::plan::{Mode, SharedPlan};
-use rashomon_harness::comparison::summary::StoreSummary;
-use rashomon_harness::comparison::tradeoff::Choice;
-use rashomon_harness::comparison::warnings::{Figures, Warning};
-use rashomon_harness::figures::{count, many};
-use rashomon_harness::guarantees::{Guarantees, LINEARIZABLE, Status};
-use rashomon_harness::results::VerdictKind;
+use rashomon_checker::VerdictKind;
+use rashomon_checker::internal::verdict::guarantees::{LINEARIZABLE, Status};
+use rashomon_checker::verdict::{Guarantees, Level};
+use rashomon_harness::internal::search::comparison::Comparison;
+use rashomon_harness::internal::search::comparison::anomalies::kind::AnomalyKind;
+use rashomon_harness::internal::search::comparison::anomalies::{AnomalyCount, Uncounted};
+use rashomon_harness::internal::search::comparison::hierarchy::{GuaranteeSummary, Interval};
+use rashomon_harness::internal::search::comparison::plan::{Mode, SharedPlan};
+use rashomon_harness::internal::search::comparison::summary::StoreSummary;
+use rashomon_harness::internal::search::comparison::tradeoff::Choice;
+use rashomon_harness::internal::search::comparison::warnings::{Figures, Warning};
+use rashomon_harness::internal::text::figures::{count, many};
 
-use crate::document::Cell;
-use crate::terminal::{Detail, Ink, Look, Styled};
+use crate::document::look::{Detail, Ink, Look};
+use crate::document::styled::Styled;
+use crate::document::table::Cell;
 
 /// Formats a comparison with all details, without colours or wrapping.
 pub fn print(comparison: &Comparison) -> String {
@@ -277,7 +278,7 @@ pub(crate) fn sticky_notes(stores: &[StoreSummary]) -> impl Iterator<Item = Stri
 }
 
 /// Summarises a comparison in one sentence: `raft stayed linearizable; eventual stayed available`.
-pub fn headline(summaries: &[StoreSummary]) -> String {
+pub(crate) fn headline(summaries: &[StoreSummary]) -> String {
     let sentence =
         |(clause, names): &(String, Vec<&str>)| format!("{} {clause}", join_names(names));
     group_store_names(summaries, |store| Some(headline_clause(store)))

@@ -1,12 +1,12 @@
 //! The one-screen summary of a comparison: a table with one row per store, and its legend.
 
-use rashomon_harness::comparison::Comparison;
-use rashomon_harness::comparison::plan::{Mode, SharedPlan};
-use rashomon_harness::comparison::summary::StoreSummary;
-use rashomon_harness::comparison::visibility::Visibility;
-use rashomon_harness::comparison::warnings::Figures;
-use rashomon_harness::figures::many;
-use rashomon_harness::guarantees::Status;
+use rashomon_checker::internal::verdict::guarantees::Status;
+use rashomon_harness::internal::search::comparison::Comparison;
+use rashomon_harness::internal::search::comparison::plan::{Mode, SharedPlan};
+use rashomon_harness::internal::search::comparison::summary::StoreSummary;
+use rashomon_harness::internal::search::comparison::visibility::Visibility;
+use rashomon_harness::internal::search::comparison::warnings::Figures;
+use rashomon_harness::internal::text::figures::many;
 use rashomon_nemesis::{FaultKind, FaultPlan};
 
 use super::figure::{Figure, RANGE_NOTE, Value};
@@ -16,8 +16,12 @@ use super::{
     lag_notes, lag_resolution_ms, marked, observed_guarantee, sticky_notes, warning_lines,
     was_lag_measured,
 };
-use crate::document::{Block, Column, Row, Table, Text, to_plain_text, to_styled};
-use crate::terminal::{Ink, Look, Styled};
+use crate::document::look::{Ink, Look};
+use crate::document::styled::Styled;
+use crate::document::table::{Column, Table};
+use crate::document::terminal::{to_plain_text, to_styled};
+use crate::document::text::Text;
+use crate::document::{Block, Row};
 
 /// Width of the labels in the legend, in characters.
 const LEGEND_LABEL_WIDTH: usize = 15;
@@ -251,10 +255,12 @@ fn list_unmet_unclaimed_guarantees(store: &StoreSummary) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use rashomon_harness::comparison::summary::Candidate;
-    use rashomon_harness::guarantees::Guarantees;
+    use rashomon_checker::verdict::Guarantees;
+    use rashomon_harness::internal::search::comparison::Comparison;
+    use rashomon_harness::internal::search::comparison::plan::{Mode, SharedPlan};
+    use rashomon_harness::internal::search::comparison::summary::{Candidate, StoreSummary};
+    use rashomon_harness::plan::WorkloadName;
     use rashomon_harness::system::Profile;
-    use rashomon_harness::workload::WorkloadName;
 
     use super::*;
 

@@ -1,8 +1,9 @@
 //! Writes a document as HTML for the style sheet in `html/assets/report.css`.
 
 use super::escape::{escape_html, prose_html};
-use super::text::{Span, Style};
-use super::{Block, Cell, CodeKind, Column, Row, Table, Text};
+use super::table::{Cell, Column, Table};
+use super::text::{Span, Style, Text};
+use super::{Block, CodeKind, Row};
 use crate::topics;
 
 /// Writes `blocks` as a fragment of a page.

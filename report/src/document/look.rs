@@ -1,12 +1,11 @@
 //! The options of terminal output, and the colours and word wrapping that they control.
 
-use rashomon_checker::text::printable;
+use rashomon_checker::internal::common::text::printable;
 
-use super::Styled;
+use super::styled::Styled;
 
 /// Options for terminal output: colours, wrapping and the level of detail.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct Look {
     /// Whether to use colours.
     pub colour: bool,
@@ -18,7 +17,6 @@ pub struct Look {
 
 /// The level of detail of terminal output.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-#[doc(hidden)]
 pub enum Detail {
     /// Only the verdict line.
     Quiet,
@@ -31,7 +29,6 @@ pub enum Detail {
 
 /// A terminal text colour, named by its purpose.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub enum Ink {
     /// Green, for success.
     Good,
@@ -123,6 +120,8 @@ pub(crate) fn wrap_at_spaces(text: &str, width: usize) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
+    use rashomon_checker::internal::common::text::printable;
+
     use super::*;
 
     #[test]

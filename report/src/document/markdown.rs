@@ -1,8 +1,9 @@
 //! Writes a document as GitHub Flavored Markdown. Text cannot become markup or end its code block.
 
 use super::escape::{code_fence, code_span, escape_markdown, escape_xml};
-use super::text::{Span, Style};
-use super::{Block, CodeKind, Row, Table, Text};
+use super::table::Table;
+use super::text::{Span, Style, Text};
+use super::{Block, CodeKind, Row};
 
 /// Writes `blocks`. An empty line precedes each block but the first, unless it is a [`Block::Line`].
 pub fn to_markdown(blocks: &[Block]) -> String {

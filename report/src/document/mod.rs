@@ -10,29 +10,25 @@
 //! | `terminal`, `markdown`, `html` | the writers |
 //! | `look`, `styled` | colours and wrapping in a terminal, and the type of text that has them |
 //! | `escape` | escaping for HTML, XML and Markdown |
-#![doc(hidden)]
 
 pub(crate) mod escape;
 pub(crate) mod html;
-pub(crate) mod look;
-mod markdown;
-mod styled;
-mod table;
-mod terminal;
+pub mod look;
+pub mod markdown;
+pub mod styled;
+pub mod table;
+pub mod terminal;
 #[cfg(test)]
 mod tests;
-mod text;
+pub mod text;
 
-pub(crate) use html::to_html;
 use look::{Ink, LABEL_COLUMN_WIDTH};
-pub use markdown::to_markdown;
-pub use styled::Styled;
-pub use table::{Cell, Column, Table};
-pub use terminal::{to_plain_text, to_styled};
-pub use text::Text;
+use table::Table;
+use text::Text;
 
 /// A part of a document that starts on a new line.
 #[derive(Clone, Debug)]
+#[expect(missing_docs, reason = "the comment of each variant describes its fields")]
 pub enum Block {
     /// Text that is not set apart from its neighbours, such as the value of a [`Row`].
     Line(Text),
@@ -165,7 +161,7 @@ impl Row {
     /// Marks the row as prose: a terminal colours its label with `ink`, and wraps all of its value. Such a
     /// row always has a label column of the usual width.
     #[must_use]
-    pub fn styled(self, ink: Ink) -> Self {
+    pub(crate) fn styled(self, ink: Ink) -> Self {
         Row { ink: Some(ink), ..self }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::ops::{Add, AddAssign};
 
-use rashomon_checker::text::printable;
+use rashomon_checker::internal::common::text::printable;
 
 /// Text whose only escape sequences are Rashomon's own colours. Join parts with `+`.
 ///
@@ -54,7 +54,7 @@ impl FromIterator<Styled> for Styled {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::terminal::{Ink, Look};
+    use crate::document::look::{Ink, Look};
 
     #[test]
     fn every_way_in_escapes_strings_and_keeps_colours() {

@@ -1,6 +1,7 @@
 //! Tables, and the properties of their columns and cells.
 
-use super::{Block, Text};
+use super::Block;
+use super::text::Text;
 
 /// Number of spaces after a column in a terminal, unless the column sets another.
 const DEFAULT_GAP: usize = 2;
@@ -47,7 +48,8 @@ pub struct Column {
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Width {
-    AtLeast(usize),
+    /// As wide as the widest cell.
+    Fitted,
     Fixed(usize),
 }
 
@@ -57,7 +59,7 @@ impl Column {
         Column {
             heading: heading.into(),
             is_numeric: false,
-            width: Width::AtLeast(0),
+            width: Width::Fitted,
             gap: DEFAULT_GAP,
             group: None,
         }
@@ -66,12 +68,6 @@ impl Column {
     /// Returns a right-aligned column.
     pub fn numeric(heading: impl Into<String>) -> Self {
         Column { is_numeric: true, ..Column::new(heading) }
-    }
-
-    /// Sets the column's minimum width.
-    #[must_use]
-    pub fn min_width(self, width: usize) -> Self {
-        Column { width: Width::AtLeast(width), ..self }
     }
 
     /// Sets the column's width. A longer cell shifts the rest of its own row.

@@ -3,12 +3,13 @@
 
 use std::iter;
 
-use rashomon_checker::text::{one_line, printable};
+use rashomon_checker::internal::common::text::{one_line, printable};
 
 use super::look::{Look, wrap_at_spaces};
-use super::table::Width;
-use super::text::Span;
-use super::{Block, Column, Row, Styled, Table, Text};
+use super::styled::Styled;
+use super::table::{Column, Table, Width};
+use super::text::{Span, Text};
+use super::{Block, Row};
 
 /// Writes `blocks` with the colours and the width of `look`. Every line ends in a newline.
 pub fn to_styled(blocks: &[Block], look: &Look) -> Styled {
@@ -101,9 +102,9 @@ fn table_lines(table: &Table) -> Vec<String> {
     }
     let width_of = |(index, column): (usize, &Column)| match column.width {
         Width::Fixed(width) => width,
-        Width::AtLeast(width) => {
+        Width::Fitted => {
             let cells = rows.iter().filter_map(|row| row.get(index));
-            cells.map(|cell| cell.chars().count()).fold(width, usize::max)
+            cells.map(|cell| cell.chars().count()).max().unwrap_or(0)
         }
     };
     let mut widths: Vec<usize> = columns.iter().enumerate().map(width_of).collect();

@@ -2,6 +2,10 @@
 
 use super::look::Look;
 use super::*;
+use crate::document::html::to_html;
+use crate::document::markdown::to_markdown;
+use crate::document::table::Column;
+use crate::document::terminal::{to_plain_text, to_styled};
 
 fn sample_table() -> Block {
     let mut table = Table::new([Column::new(""), Column::numeric("runs"), Column::new("why")]);

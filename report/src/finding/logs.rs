@@ -3,9 +3,9 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use rashomon_harness::logs::severity::Level;
-use rashomon_harness::logs::templates::without_digits;
-use rashomon_harness::run::logs::{self, Line};
+use rashomon_harness::internal::logs::severity::Level;
+use rashomon_harness::internal::logs::templates::without_digits;
+use rashomon_harness::internal::run_files::logs::{self, Line};
 use rashomon_harness::run::run_dir::RunDir;
 
 use super::page::{Page, abbreviate};

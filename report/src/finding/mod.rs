@@ -9,10 +9,9 @@
 //! | `steps` | the faults, in words |
 //! | `requests` | the statements or requests that were sent |
 //! | `page` | escaping, short paths and hidden passwords |
-#![doc(hidden)]
 
 mod environment;
-mod logs;
+pub mod logs;
 mod outcome;
 mod page;
 mod requests;
@@ -21,15 +20,13 @@ mod steps;
 mod tests;
 mod timeline;
 
-pub use logs::last_distinct_lines;
-
-use rashomon_checker::text::quote;
-use rashomon_harness::figures::many;
-use rashomon_harness::hunt::SuspectedBug;
+use rashomon_checker::internal::common::text::quote;
+use rashomon_harness::internal::run_files::inputs::{self, NeededBinary};
+use rashomon_harness::internal::run_files::transcript::Server;
+use rashomon_harness::internal::search::hunt::summary::SuspectedBug;
+use rashomon_harness::internal::text::figures::many;
 use rashomon_harness::results::Results;
-use rashomon_harness::run::inputs::{self, NeededBinary};
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_harness::system::transcript::Server;
 
 use page::Page;
 use timeline::Timeline;
@@ -190,7 +187,7 @@ fn write_reproduction(page: &mut Page, finding: &SuspectedBug, example: Option<&
 /// Returns a shell command that repeats the run in `directory` until the violation recurs, followed
 /// by a comment with the expected time. Returns `None` unless the finding was rerun, and recurred
 /// in fewer than half of the reruns.
-pub fn repeat_advice(finding: &SuspectedBug, directory: &str) -> Option<String> {
+pub(crate) fn repeat_advice(finding: &SuspectedBug, directory: &str) -> Option<String> {
     let (reproduced, attempts) = (f64::from(finding.reproduced), f64::from(finding.attempts));
     if 2.0 * reproduced >= attempts {
         return None;

@@ -1,17 +1,19 @@
 //! The section that states the expected and the observed result, and shows the evidence.
 
-use rashomon_checker::verdict::{self, FindingKind, VerdictKind};
-use rashomon_harness::campaign::Signature;
-use rashomon_harness::commands::names_property;
-use rashomon_harness::figures::many;
-use rashomon_harness::hunt::SuspectedBug;
-use rashomon_harness::judge::MAJORITY_STALLED;
+use rashomon_checker::VerdictKind;
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
+use rashomon_harness::internal::judge::signature::Signature;
+use rashomon_harness::internal::judge::violation::{MAJORITY_STALLED, TERM_WENT_BACK};
+use rashomon_harness::internal::search::hunt::summary::SuspectedBug;
+use rashomon_harness::internal::text::figures::many;
+use rashomon_harness::internal::workload::commands::names_property;
 use rashomon_harness::results::Results;
 
 use super::Example;
 use super::logs::Logs;
 use super::page::{MAX_TEXT_CHARS, Page, abbreviate};
-use crate::{terminal, topics};
+use crate::terminal::proof;
+use crate::topics;
 
 /// Maximum number of the example run's violations that are shown.
 const MAX_VIOLATIONS: usize = 5;
@@ -31,14 +33,13 @@ pub(super) fn write(
     page.heading(2, "What went wrong");
     let violations = example.map_or(Vec::new(), violations);
     // Operations and times differ between runs, so the sentence must be that of the example run.
-    let signature_of = |it: &verdict::Finding| example.map(|run| signature(&run.results, it));
-    let is_main = |it: &&verdict::Finding| {
+    let signature_of = |it: &Finding| example.map(|run| signature(&run.results, it));
+    let is_main = |it: &&Finding| {
         signature_of(it).is_some_and(|it| it.guarantee == finding.signature.guarantee)
     };
     let cause = &finding.signature.cause;
-    let is_own_check = |violation: &&verdict::Finding| {
-        names_property(cause) && violation.name.as_ref() == Some(cause)
-    };
+    let is_own_check =
+        |violation: &&Finding| names_property(cause) && violation.name.as_ref() == Some(cause);
     let own_check = violations.iter().find(is_own_check);
     let main = own_check.or_else(|| violations.iter().find(is_main)).or(violations.first());
     let signature = main.and_then(signature_of).unwrap_or_else(|| finding.signature.clone());
@@ -81,9 +82,8 @@ pub(super) fn write(
             write_details(page, &other.details);
         }
     }
-    let is_evidence = |other: &verdict::Finding| {
-        other.waived && other.name.as_deref() == Some(rashomon_harness::judge::TERM_WENT_BACK)
-    };
+    let is_evidence =
+        |other: &Finding| other.waived && other.name.as_deref() == Some(TERM_WENT_BACK);
     for evidence in example.iter().flat_map(|run| run.results.findings()).filter(is_evidence) {
         page.paragraph(format!("A possible cause: {}.", page.escape(&evidence.message)));
     }
@@ -112,7 +112,7 @@ fn first_sentences(text: &str) -> &str {
 }
 
 /// Returns how `violation` was detected, unless its message or its counterexample shows that.
-fn detection(violation: &verdict::Finding) -> Option<&'static str> {
+fn detection(violation: &Finding) -> Option<&'static str> {
     match (violation.kind, violation.name.as_deref()) {
         (_, Some(REPLICAS_DIFFER)) => Some(
             "The test detected this by comparing the states that the replicas reported at the same \
@@ -133,14 +133,13 @@ fn detection(violation: &verdict::Finding) -> Option<&'static str> {
 
 /// Returns the violations of the example run, the decisive one first. Of several violated
 /// guarantees, only the first is included, because the others usually restate it.
-fn violations(example: &Example<'_>) -> Vec<verdict::Finding> {
+fn violations(example: &Example<'_>) -> Vec<Finding> {
     let findings = example.results.findings();
     let all = findings.decisive().into_iter().chain(findings.iter());
-    let mut violations: Vec<verdict::Finding> = Vec::new();
+    let mut violations: Vec<Finding> = Vec::new();
     for finding in all.filter(|it| it.kind.verdict() == VerdictKind::Violation) {
-        let restates = |it: &verdict::Finding| {
-            it == finding || [it.kind, finding.kind] == [FindingKind::Guarantee; 2]
-        };
+        let restates =
+            |it: &Finding| it == finding || [it.kind, finding.kind] == [FindingKind::Guarantee; 2];
         if !violations.iter().any(restates) {
             violations.push(finding.clone());
         }
@@ -149,7 +148,7 @@ fn violations(example: &Example<'_>) -> Vec<verdict::Finding> {
 }
 
 /// Returns the signature of `violation`, which is one of the findings in `results`.
-fn signature(results: &Results, violation: &verdict::Finding) -> Signature {
+fn signature(results: &Results, violation: &Finding) -> Signature {
     let kind = violation.kind.as_str();
     let (guarantee, cause) = match (violation.kind, results.first_violated()) {
         (FindingKind::Guarantee, Some(row)) => (&*row.guarantee, results.cause_of(row)),
@@ -170,7 +169,7 @@ fn write_details(page: &mut Page, details: &[String]) {
 fn write_counterexample(page: &mut Page, finding: &SuspectedBug, example: Option<&Example<'_>>) {
     let proof = match example.map(|it| &it.results) {
         Some(results) if results.first_violated().is_none() => return,
-        Some(results) => terminal::counterexample(results),
+        Some(results) => proof::counterexample(results),
         None => finding.proof.clone(),
     };
     if proof.trim().is_empty() {

@@ -4,11 +4,14 @@
 use std::cmp::Reverse;
 use std::path::Path;
 
-use rashomon_checker::text::{one_line, printable};
+use rashomon_checker::internal::common::sort;
+use rashomon_checker::internal::common::text::{one_line, printable};
 
 use super::Example;
 use crate::document::escape::{code_span, escape_markdown};
-use crate::document::{Block, CodeKind, Text, to_markdown};
+use crate::document::markdown::to_markdown;
+use crate::document::text::Text;
+use crate::document::{Block, CodeKind};
 
 /// Maximum number of lines in a code block.
 const MAX_BLOCK_LINES: usize = 120;
@@ -65,7 +68,7 @@ impl Page {
             let long = forms.flatten().filter(|it| it.components().count() > 1);
             short_names.extend(long.map(|it| (format!("{}/", it.display()), String::new())));
         }
-        rashomon_checker::sort::by(&mut short_names, |(long, _)| Reverse(long.len()));
+        sort::by(&mut short_names, |(long, _)| Reverse(long.len()));
         Page { blocks: Vec::new(), short_names }
     }
 
@@ -224,7 +227,7 @@ pub(super) fn hide_secrets(text: &str) -> String {
     let in_settings = names.filter_map(|(at, name)| secret_value(text, at, name));
     let mut ranges: Vec<_> =
         in_urls.chain(in_logins).chain(in_settings).filter(|it| !it.is_empty()).collect();
-    rashomon_checker::sort::by(&mut ranges, |range| range.start);
+    sort::by(&mut ranges, |range| range.start);
     let (mut hidden, mut end) = (String::new(), 0);
     for range in ranges {
         if range.start >= end {

@@ -3,10 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rashomon_checker::history::Outcome;
-use rashomon_harness::figures::instant;
-use rashomon_harness::results::OperationLine;
-use rashomon_harness::system::transcript::{Purpose, Sent};
+use rashomon_checker::internal::common::sort;
+use rashomon_checker::internal::history::operation::Outcome;
+use rashomon_checker::internal::verdict::counterexample::OperationLine;
+use rashomon_harness::internal::run_files::transcript::{Purpose, Sent};
+use rashomon_harness::internal::text::figures::instant;
 
 use super::Example;
 use super::page::{Page, abbreviate};
@@ -23,7 +24,7 @@ const PADDING_PERIOD: usize = 4;
 
 pub(super) fn write(page: &mut Page, example: &Example<'_>) {
     let mut proof = example.results.proof();
-    rashomon_checker::sort::by(&mut proof, |operation| operation.call);
+    sort::by(&mut proof, |operation| operation.call);
     let times: BTreeSet<u64> = proof.iter().filter_map(|it| it.from_ns).collect();
     let (mut of_proof, mut examples) = (BTreeMap::new(), BTreeMap::new());
     for sent in Sent::read(example.directory) {

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use rashomon_harness::commands::Commands;
-use rashomon_harness::figures::{count, many, span};
-use rashomon_harness::hunt::SuspectedBug;
-use rashomon_harness::run::fault_log::FaultSpan;
-use rashomon_harness::workload::WorkloadName;
-use rashomon_nemesis::verbs;
+use rashomon_checker::internal::common::sort;
+use rashomon_harness::internal::run::fault_log::FaultSpan;
+use rashomon_harness::internal::search::hunt::summary::SuspectedBug;
+use rashomon_harness::internal::text::figures::{count, many, span};
+use rashomon_harness::internal::workload::commands::Commands;
+use rashomon_harness::plan::WorkloadName;
+use rashomon_nemesis::internal::language::verbs;
 
 use super::page::Page;
 use super::{Example, environment, time};
@@ -61,7 +62,7 @@ pub(super) fn write(
     let is_missed_point = |it: &FaultSpan| it.kind == CRASH_POINT && it.done == CRASH_POINT;
     let mut injected: Vec<&FaultSpan> =
         faults.iter().filter(|it| it.is_fault() && !is_missed_point(it)).collect();
-    rashomon_checker::sort::by(&mut injected, |fault| (fault.from_ns, fault.id));
+    sort::by(&mut injected, |fault| (fault.from_ns, fault.id));
     if let Some(observed_ns) = observed_ns.filter(|_| !injected.is_empty()) {
         page.paragraph(describe_last_faults(page, &injected, observed_ns));
     }

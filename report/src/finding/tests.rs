@@ -1,14 +1,18 @@
 use std::fs;
 
-use rashomon_checker::history::{Format, read_bytes};
-use rashomon_harness::judge::{Scope, judge_events};
+use rashomon_checker::history::Format;
+use rashomon_checker::internal::history::read::read_bytes;
+use rashomon_harness::internal::judge::check::{Scope, judge_events};
+use rashomon_harness::internal::run::fault_log::FaultSpan;
+use rashomon_harness::internal::run::recovery::Recovery;
+use rashomon_harness::internal::search::hunt::summary::SuspectedBug;
 use rashomon_harness::plan::Plan;
-use rashomon_harness::run::Recovery;
-use rashomon_harness::run::fault_log::FaultSpan;
+use rashomon_harness::run::run_dir::RunDir;
 use serde_json::{Value, json};
 
 use super::page::hide_secrets;
 use super::*;
+use crate::terminal::proof;
 
 const STORE: &str = "etcd:program=/opt/releases/3.5.1/etcd";
 
@@ -90,7 +94,7 @@ fn a_report_has_the_server_the_steps_the_proof_and_its_requests() {
         &[
             "Server: etcd 3.5.1.",
             "**Expected:** The guarantee `linearizable` holds. ",
-            crate::terminal::counterexample(&results).trim_end(),
+            proof::counterexample(&results).trim_end(),
             "Start 3 new nodes",
             "Run 3 clients for 6 s",
             "reads, writes and compare-and-sets",
@@ -308,7 +312,7 @@ fn an_operation_has_its_error_and_an_early_stop_has_its_time() {
 
 #[test]
 fn a_failure_of_a_node_has_its_detection_and_its_timed_log_lines() {
-    use rashomon_checker::verdict::{self, FindingKind};
+    use rashomon_checker::internal::verdict::finding::FindingKind;
     let log = "[WRN] slow 1\n[WRN] slow 2\n[INF] no error\n[WRN] orphan 7\n[ERR] too late\n";
     for (kind, name, expected) in [
         (FindingKind::Crash, "exit", "by watching the node's process"),
@@ -317,7 +321,10 @@ fn a_failure_of_a_node_has_its_detection_and_its_timed_log_lines() {
     ] {
         let mut results = stale_read();
         results.guarantees.clear();
-        results.add_finding(verdict::Finding::new(kind, "n1 broke").named(name));
+        results.add_finding(
+            rashomon_checker::internal::verdict::finding::Finding::new(kind, "n1 broke")
+                .named(name),
+        );
         let event = json!({
             "process": "monitor", "type": "info", "f": "finding", "time": 3_000_000_000_u64,
             "value": { "kind": kind.as_str(), "message": "n1 broke" }

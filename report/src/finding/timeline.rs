@@ -2,9 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use rashomon_checker::history::{self, EventType, Process};
-use rashomon_checker::verdict::{self, FindingKind};
-use rashomon_harness::results::{OperationLine, Results};
+use rashomon_checker::internal::history::event::{EventType, Process};
+use rashomon_checker::internal::history::read::read_file;
+use rashomon_checker::internal::verdict::counterexample::OperationLine;
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
+use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
 
 /// The function of the event that precedes the final reads.
@@ -18,7 +20,7 @@ pub(super) struct Timeline {
     /// The errors of the counterexample's operations, by process and time of invocation.
     errors: BTreeMap<(u64, u64), String>,
     /// The findings that were recorded during the run, with their times.
-    findings: Vec<(verdict::Finding, u64)>,
+    findings: Vec<(Finding, u64)>,
     /// The time of the counterexample's last event.
     proof_end_ns: Option<u64>,
 }
@@ -29,13 +31,13 @@ impl Timeline {
         let proof = results.proof();
         let proof_end_ns = proof.iter().filter_map(|it| it.to_ns.or(it.from_ns)).max();
         let mut timeline = Timeline { proof_end_ns, ..Timeline::default() };
-        let events = history::read_file(&directory.history()).map(|it| it.events);
+        let events = read_file(&directory.history()).map(|it| it.events);
         let (mut invoked, mut is_final) = (BTreeMap::new(), false);
         for event in events.unwrap_or_default() {
             let Some(time) = event.time else { continue };
             let Process::Client(process) = event.process else {
                 is_final |= &*event.f == FINAL_READS;
-                timeline.findings.extend(verdict::Finding::of_event(&event).map(|it| (it, time)));
+                timeline.findings.extend(Finding::of_event(&event).map(|it| (it, time)));
                 continue;
             };
             if event.kind == EventType::Invoke {
@@ -59,7 +61,7 @@ impl Timeline {
     }
 
     /// Returns the time at which `violation` was observed.
-    pub(super) fn time_of(&self, violation: &verdict::Finding) -> Option<u64> {
+    pub(super) fn time_of(&self, violation: &Finding) -> Option<u64> {
         if violation.kind == FindingKind::Guarantee {
             return self.proof_end_ns;
         }

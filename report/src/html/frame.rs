@@ -2,13 +2,15 @@
 
 use std::fmt::Write;
 
-use rashomon_harness::results::VerdictKind;
+use rashomon_checker::VerdictKind;
 use serde::Serialize;
 
 use super::assets;
 use super::markup::script_safe_json;
+use crate::document::Block;
 use crate::document::escape::escape_html;
-use crate::document::{Block, Text, to_html};
+use crate::document::html::to_html;
+use crate::document::text::Text;
 
 const PAGE_END: &str = "</body></html>\n";
 

@@ -4,11 +4,12 @@
 use std::fmt::Write;
 use std::path::Path;
 
+use rashomon_harness::internal::text::figures::count;
+
 use super::assets;
 use super::markup::script_safe_json;
 use crate::document::escape::{escape_html, relative_url};
 use crate::home::Home;
-use rashomon_harness::figures::count;
 
 /// Renders the index page of all runs. If `is_live` is set, the page subscribes to updates from its
 /// server.

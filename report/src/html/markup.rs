@@ -2,8 +2,6 @@
 
 use serde::Serialize;
 
-pub(super) use rashomon_checker::text::truncate_with_ellipsis;
-
 /// Serialises `value` as JSON that is safe inside a `<script>` element. Every `<` is escaped, so
 /// that a string containing `</script>` cannot close the element.
 pub(crate) fn script_safe_json<T: Serialize>(value: &T) -> String {
@@ -13,6 +11,8 @@ pub(crate) fn script_safe_json<T: Serialize>(value: &T) -> String {
 
 #[cfg(test)]
 mod tests {
+    use rashomon_checker::internal::common::text::truncate_with_ellipsis;
+
     use super::*;
 
     #[test]

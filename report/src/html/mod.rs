@@ -6,22 +6,20 @@
 //! Text from a history is never interpreted as markup. `document` escapes it, the scripts insert the
 //! output of `script_data` and `encode` only as text nodes, and the Content Security Policy in
 //! `assets` forbids any other script.
-#![doc(hidden)]
 
 mod assets;
-pub mod campaign;
 pub mod comparison;
-pub(crate) mod counterexample;
+mod counterexample;
 pub(crate) mod excerpt;
 pub(crate) mod frame;
 pub mod home;
 mod logs;
 pub(crate) mod markup;
-pub(crate) mod messages;
+mod messages;
 pub(crate) mod plots;
 mod properties;
 mod tables;
-pub(crate) mod timeline;
+pub mod timeline;
 
 #[cfg(test)]
 mod tests;
@@ -29,23 +27,27 @@ mod tests;
 use std::cmp::Ordering;
 use std::fmt::Write;
 
+use rashomon_checker::VerdictKind;
+use rashomon_checker::internal::common::text::truncate_with_ellipsis;
+use rashomon_checker::internal::explain::Explanation;
+use rashomon_checker::internal::verdict::check::self_checked::SELF_CHECKED;
+use rashomon_checker::internal::verdict::counterexample::Counterexample as Finding;
+use rashomon_checker::internal::verdict::guarantees::{self, LINEARIZABLE, Row};
+use rashomon_harness::internal::facts::findings::verdict_sentence;
+use rashomon_harness::internal::judge::cause::Cause;
+use rashomon_harness::internal::results::statistics::{Coverage, FunctionSummary};
+use rashomon_harness::internal::text::figures;
+use rashomon_harness::internal::workload::commands::properties::Properties;
+use rashomon_harness::internal::workload::script::Script;
+use rashomon_harness::results::Results;
+
+use crate::document::escape::{escape_html, percent_encode, prose_html};
+use crate::document::html::with_glossary_tooltip;
 use counterexample::allowed_anomaly::AllowedAnomaly;
 use counterexample::diagnosis::{NodeStyle, render_diagnosis};
 use counterexample::displayed_operations::{self, DisplayedOperation};
 use frame::{verdict_class_and_icon, write_page_start};
-pub use timeline::operations::Operations;
-pub use timeline::process_stride::stride;
-
-use crate::document::escape::{escape_html, percent_encode, prose_html};
-use crate::document::html::with_glossary_tooltip;
-use rashomon_checker::Explanation;
-use rashomon_harness::cause::Cause;
-use rashomon_harness::commands::{Properties, SELF_CHECKED};
-use rashomon_harness::facts;
-use rashomon_harness::figures;
-use rashomon_harness::guarantees::{self, LINEARIZABLE, Row};
-use rashomon_harness::results::{Coverage, Finding, FunctionSummary, Results, VerdictKind};
-use rashomon_harness::script::Script;
+use timeline::operations::Operations;
 
 /// The contents of a report, for a run or for an externally recorded history.
 #[derive(Clone, Debug)]
@@ -83,7 +85,7 @@ pub struct Page<'a> {
 
 impl<'a> Page<'a> {
     /// Creates the page for a run.
-    pub fn of(results: &'a Results) -> Self {
+    pub(crate) fn of(results: &'a Results) -> Self {
         let plan = &results.plan;
         let bug = plan.bug.as_ref().map_or(String::new(), |bug| format!(" with bug {bug}"));
         let has_commands = plan.workload.commands().is_some() || plan.workload.is_self_checked();
@@ -129,7 +131,7 @@ impl<'a> Page<'a> {
             .map_or(self.claims_linearizability(), |row| row.guarantee == LINEARIZABLE);
         Page {
             finding: self.finding.filter(|_| is_finding_decisive),
-            why: facts::verdict_sentence(self.verdict, self.why),
+            why: verdict_sentence(self.verdict, self.why),
             ..self.clone()
         }
     }
@@ -291,8 +293,7 @@ fn write_headline(html: &mut String, page: &Page<'_>) {
     let explanation = page.finding.map(|finding| &finding.explanation);
     let shorter =
         explanation.filter(|it| is_long && it.sentence() == page.why).map(Explanation::headline);
-    let headline =
-        markup::truncate_with_ellipsis(shorter.as_deref().unwrap_or(page.why), MAX_CHARS);
+    let headline = truncate_with_ellipsis(shorter.as_deref().unwrap_or(page.why), MAX_CHARS);
     let _ = write!(html, "<p class=\"why\">{}</p>", prose_html(&headline));
     if is_long {
         let _ = write!(

@@ -1,16 +1,19 @@
 //! Renders a run's assertions and commands, and what surrounded each failure.
 
-use rashomon_checker::verdict::{Finding, FindingKind};
-use rashomon_harness::commands::{
-    Failure, LOG_FILE, Properties, Property, PropertyKind, names_property,
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
+use rashomon_harness::internal::results::statistics::Coverage;
+use rashomon_harness::internal::run_files::logs;
+use rashomon_harness::internal::text::figures::instant;
+use rashomon_harness::internal::workload::commands::properties::{
+    Failure, Properties, Property, PropertyKind,
 };
-use rashomon_harness::figures::instant;
-use rashomon_harness::results::Coverage;
-use rashomon_harness::run::logs;
+use rashomon_harness::internal::workload::commands::{LOG_FILE, names_property};
 use rashomon_harness::run::run_dir::RunDir;
 
 use super::Page;
-use crate::document::{Block, CodeKind, Row, Text, to_html};
+use crate::document::html::to_html;
+use crate::document::text::Text;
+use crate::document::{Block, CodeKind, Row};
 use crate::wording::properties::{PropertyRow, page_table};
 
 /// Maximum number of failures that are shown in detail.

@@ -2,26 +2,31 @@
 
 use std::fmt::Write;
 
-use rashomon_checker::history::Outcome;
-use rashomon_checker::verdict::Finding;
+use rashomon_checker::internal::common::text::truncate_with_ellipsis;
+use rashomon_checker::internal::history::operation::Outcome;
+use rashomon_checker::internal::verdict::check::self_checked::SELF_CHECKED;
+use rashomon_checker::internal::verdict::counterexample::OperationLine;
+use rashomon_checker::internal::verdict::finding::Finding;
+use rashomon_checker::internal::verdict::guarantees::{LINEARIZABLE, OrderConstraint, Row, Status};
+use rashomon_harness::internal::facts::notes::{Note, NoteKind};
+use rashomon_harness::internal::judge::violation::MAJORITY_STALLED;
+use rashomon_harness::internal::results::statistics::{Coverage, FunctionSummary};
+use rashomon_harness::internal::run::fault_log::FaultSpan;
+use rashomon_harness::internal::text::figures::{count, instant, many, span};
+use rashomon_harness::results::Results;
 
-use super::Operations;
 use super::Page;
 use super::counterexample::displayed_operations::DisplayedOperation;
-use super::markup::truncate_with_ellipsis;
+use super::timeline::operations::Operations;
 use crate::client_name;
+use crate::document::Block;
 use crate::document::escape::{escape_html, prose_html};
-use crate::document::{Block, Cell, Column, Table, Text, to_html};
+use crate::document::html::to_html;
+use crate::document::table::{Cell, Column, Table};
+use crate::document::text::Text;
 use crate::terminal::details::{MEASURED, labelled_notes};
 use crate::wording::properties::outcome_words;
 use crate::wording::unclaimed;
-use rashomon_harness::commands::SELF_CHECKED;
-use rashomon_harness::facts::{Note, NoteKind};
-use rashomon_harness::figures::{count, instant, many, span};
-use rashomon_harness::guarantees::{LINEARIZABLE, OrderConstraint, Row, Status};
-use rashomon_harness::judge::MAJORITY_STALLED;
-use rashomon_harness::results::{Coverage, FunctionSummary, OperationLine, Results};
-use rashomon_harness::run::fault_log::FaultSpan;
 
 /// Maximum length of a label in a table, in characters.
 const MAX_LABEL_CHARS: usize = 200;

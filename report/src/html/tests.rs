@@ -4,23 +4,26 @@ use std::path::PathBuf;
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use rashomon_checker::consistency::Reason;
-use rashomon_checker::explain::Explanation;
-use rashomon_checker::history::{OpId, Outcome};
-use rashomon_harness::guarantees::{Guarantees, LINEARIZABLE, OrderConstraint, Row, Status};
-use rashomon_harness::plan::Plan;
-use rashomon_harness::results::{
-    Coverage, DeliveryStatus, Finding, FunctionSummary, Latency, MessageLine, OperationLine,
-    Results, VerdictKind,
+use rashomon_checker::VerdictKind;
+use rashomon_checker::internal::consistency::hierarchy::constraint_graph::Reason;
+use rashomon_checker::internal::explain::Explanation;
+use rashomon_checker::internal::history::operation::{OpId, Outcome};
+use rashomon_checker::internal::verdict::counterexample::{
+    Counterexample as Finding, OperationLine,
 };
-use rashomon_harness::run::Recovery;
-use rashomon_harness::run::fault_log::{FaultSpan, LeaderChange};
+use rashomon_checker::internal::verdict::guarantees::{LINEARIZABLE, OrderConstraint, Row, Status};
+use rashomon_checker::verdict::Guarantees;
+use rashomon_harness::internal::results::messages::{DeliveryStatus, MessageLine};
+use rashomon_harness::internal::results::statistics::{Coverage, FunctionSummary, Latency};
+use rashomon_harness::internal::run::fault_log::{FaultSpan, LeaderChange};
+use rashomon_harness::internal::run::recovery::Recovery;
+use rashomon_harness::plan::Plan;
+use rashomon_harness::results::Results;
 use rashomon_nemesis::FaultPlan;
 use serde_json::json;
 
-use super::Operations;
 use super::counterexample::displayed_operations;
-use super::timeline::operations::centred_window;
+use super::timeline::operations::{Operations, centred_window};
 
 const INJECTED_MARKUP: &str = "</script><img src=x onerror=alert(1)>\"'&\u{202e}\u{0}{{";
 const NANOS_PER_MS: u64 = 1_000_000;

@@ -2,12 +2,17 @@
 
 use std::collections::BTreeSet;
 
-use rashomon_harness::figures::{count, many};
-use rashomon_harness::hunt::{ActivityCounts, Choices, Covered, Omission, PointCounts};
-use rashomon_harness::plan::as_given;
-use rashomon_nemesis::verbs;
+use rashomon_harness::internal::plan::store_name::as_given;
+use rashomon_harness::internal::search::hunt::coverage::drills::ActivityCounts;
+use rashomon_harness::internal::search::hunt::search_space::Choices;
+use rashomon_harness::internal::search::hunt::search_space::omission::Omission;
+use rashomon_harness::internal::search::hunt::summary::{Covered, PointCounts};
+use rashomon_harness::internal::text::figures::{count, many};
+use rashomon_nemesis::internal::language::verbs;
 
-use crate::document::{Block, Column, Row, Table, Text};
+use crate::document::table::{Column, Table};
+use crate::document::text::Text;
+use crate::document::{Block, Row};
 
 /// Returns the rows of the section on coverage.
 pub(crate) fn coverage_rows(covered: &Covered) -> Vec<Row> {

@@ -4,8 +4,9 @@
 
 use std::fmt::Write;
 
-use rashomon_harness::figures::many;
-use rashomon_harness::hunt::SuspectedBug;
+use rashomon_checker::internal::common::sort;
+use rashomon_harness::internal::search::hunt::summary::SuspectedBug;
+use rashomon_harness::internal::text::figures::many;
 
 use super::elapsed;
 use crate::document::escape::escape_html;
@@ -19,9 +20,7 @@ const MAX_INTERVALS: f64 = 5.0;
 /// Draws the plot for a hunt that ran for `seconds`.
 pub(super) fn draw(findings: &[SuspectedBug], seconds: f64) -> String {
     let mut found: Vec<(usize, &SuspectedBug)> = (1..).zip(findings).collect();
-    rashomon_checker::sort::with(&mut found, |(_, a), (_, b)| {
-        a.found_after.total_cmp(&b.found_after)
-    });
+    sort::with(&mut found, |(_, a), (_, b)| a.found_after.total_cmp(&b.found_after));
     let last = found.last().map(|(_, finding)| finding.found_after);
     let end = seconds.max(last.unwrap_or(0.0)).max(1.0);
     let step = round_tick_interval((found.len() as f64 / MAX_INTERVALS).max(1.0)) as usize;

@@ -1,17 +1,13 @@
 //! The terminal summary and the page of a hunt.
-#![doc(hidden)]
 
-pub(crate) mod coverage;
+mod coverage;
 mod discoveries;
 #[cfg(test)]
 mod tests;
-mod view;
+pub mod view;
 
-use rashomon_harness::figures::many;
-use rashomon_harness::hunt::Summary;
-#[doc(hidden)]
-pub use view::other_violations;
-pub use view::{FindRun, NOT_CLAIMED, reproduction_text, view};
+use rashomon_harness::internal::search::hunt::summary::Summary;
+use rashomon_harness::internal::text::figures::many;
 
 /// Says what the hunt found.
 fn headline(summary: &Summary) -> String {

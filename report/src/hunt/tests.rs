@@ -1,11 +1,14 @@
 //! Tests of a hunt's page and of the wording that it shares with the terminal.
 
+use rashomon_harness::internal::search::hunt::summary::Summary;
 use serde_json::{Value, json};
 
 use super::coverage::coverage_rows;
-use super::*;
-use crate::document::{Block, to_plain_text};
-use crate::terminal::Look;
+use super::headline;
+use super::view::view;
+use crate::document::Block;
+use crate::document::look::Look;
+use crate::document::terminal::to_plain_text;
 
 fn finding(title: &str, severity: &str, found_after: f64) -> Value {
     json!({

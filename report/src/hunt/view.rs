@@ -2,22 +2,26 @@
 
 use std::path::{Path, PathBuf};
 
-use rashomon_harness::campaign::{Shard, Signature};
-use rashomon_harness::figures::many;
-use rashomon_harness::hunt::{Reproduction, Summary, SuspectedBug, WeaknessSeen};
+use rashomon_harness::internal::judge::signature::Signature;
+use rashomon_harness::internal::search::campaign::plan::Shard;
+use rashomon_harness::internal::search::hunt::state::Reproduction;
+use rashomon_harness::internal::search::hunt::summary::{Summary, SuspectedBug, WeaknessSeen};
+use rashomon_harness::internal::text::figures::many;
 
 use super::coverage::{brief_rows, coverage_rows};
 use super::{discoveries, elapsed, headline, reproduction_rate};
-use crate::document::{Block, Column, Table, Text};
+use crate::document::Block;
+use crate::document::table::{Column, Table};
+use crate::document::text::Text;
 use crate::finding::repeat_advice;
-use crate::summary::{
-    BUG_REPORT_FILE, BUG_REPORT_LABEL, Entry, Fact, Link, Note, REPORT_FILE, SummaryView, Topic,
-    facts_in_full, kind_section_id, leftovers, tally,
-};
+use crate::summary::entry::{BUG_REPORT_FILE, BUG_REPORT_LABEL, Entry, REPORT_FILE};
+use crate::summary::fact::{Fact, Link};
+use crate::summary::page::kind_section_id;
+use crate::summary::{Note, SummaryView, Topic, facts_in_full, leftovers, tally};
 use crate::wording::properties::PropertyRow;
 
 /// The reason given for a weakness that has no source in the store's documentation.
-pub const NOT_CLAIMED: &str = "the store does not claim this guarantee with these settings";
+const NOT_CLAIMED: &str = "the store does not claim this guarantee with these settings";
 
 /// A function that returns the directory of the run with a given name, if it exists.
 pub type FindRun<'a> = &'a dyn Fn(&str) -> Option<PathBuf>;
@@ -149,7 +153,6 @@ fn finding_entry(number: usize, finding: &SuspectedBug, find_run: FindRun<'_>) -
 }
 
 /// Returns the reports of the other violations that minimising found.
-#[doc(hidden)]
 pub fn other_violations(others: &[(Signature, String)], find_run: FindRun<'_>) -> Fact {
     let link = |(other, run): &(Signature, String)| Link {
         file: Path::new(run).join(REPORT_FILE),

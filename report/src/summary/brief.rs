@@ -1,13 +1,13 @@
 //! Fits an entry into a number of lines of a terminal, whatever the size of its facts.
 
-use rashomon_harness::figures::many;
+use rashomon_harness::internal::text::figures::many;
 
-use super::fact::Value;
-use super::{Entry, Fact};
+use super::entry::Entry;
+use super::fact::{Fact, Value};
 use crate::campaign::short_lines;
-use crate::document::look::{LABEL_COLUMN_WIDTH, wrap_at_spaces};
+use crate::document::look::{Detail, Ink, LABEL_COLUMN_WIDTH, Look, wrap_at_spaces};
 use crate::document::{Block, Row};
-use crate::terminal::{Detail, Ink, Look, MAX_DRAWN_OPERATIONS};
+use crate::terminal::counterexample_diagram::MAX_DRAWN_OPERATIONS;
 
 /// Maximum width of a line that can be continued on the next, in columns.
 const MAX_WIDTH: usize = 120;

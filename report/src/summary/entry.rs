@@ -1,8 +1,8 @@
 //! A kind of violation or a note in a summary.
 
-use rashomon_harness::campaign::Trend;
+use rashomon_harness::internal::search::campaign::trend::Trend;
 
-use super::Fact;
+use super::fact::Fact;
 
 /// Name of the HTML report in a run's directory.
 pub(crate) const REPORT_FILE: &str = "report.html";

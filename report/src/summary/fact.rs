@@ -3,12 +3,13 @@
 
 use std::path::{Path, PathBuf};
 
-use rashomon_harness::figures::{count, many};
-use rashomon_harness::shell::quote;
-use rashomon_harness::triage::{Association, Factor};
+use rashomon_checker::internal::common::text::quote;
+use rashomon_harness::internal::search::triage::associations::{Association, Factor};
+use rashomon_harness::internal::text::figures::{count, many};
 
-use super::REPORT_FILE;
-use crate::document::{Block, CodeKind, Row, Text};
+use super::entry::REPORT_FILE;
+use crate::document::text::Text;
+use crate::document::{Block, CodeKind, Row};
 
 /// A labelled value. One without any lines is not shown.
 #[derive(Clone, Debug)]
@@ -70,7 +71,7 @@ impl Fact {
 
     /// Leaves the fact out of a terminal's summary, unless it is verbose.
     #[must_use]
-    pub fn as_detail(self) -> Self {
+    pub(crate) fn as_detail(self) -> Self {
         Fact { is_detail: true, ..self }
     }
 

@@ -4,10 +4,12 @@
 use std::path::{Path, PathBuf};
 use std::slice;
 
-use rashomon_harness::figures::many;
-use rashomon_harness::hunt::{FatalLine, WaivedFinding};
+use rashomon_harness::internal::search::triage::waived::{FatalLine, WaivedFinding};
+use rashomon_harness::internal::text::figures::many;
 
-use super::{Entry, Fact, Note, Topic};
+use super::entry::Entry;
+use super::fact::Fact;
+use super::{Note, Topic};
 
 /// Returns the notes about the `waived` violations, the `fatal` lines, and the names of the
 /// `unmatched` known issues. `report_path` returns the path of a run's report.

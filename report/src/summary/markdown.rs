@@ -2,8 +2,11 @@
 
 use super::terminal::Limit;
 use super::{SummaryView, brief};
-use crate::document::{Block, Text, to_markdown, to_plain_text};
-use crate::terminal::{Detail, Look};
+use crate::document::Block;
+use crate::document::look::{Detail, Look};
+use crate::document::markdown::to_markdown;
+use crate::document::terminal::to_plain_text;
+use crate::document::text::Text;
 
 impl SummaryView {
     /// Formats the summary as Markdown. Only [`Detail::Verbose`] shows every fact in full.

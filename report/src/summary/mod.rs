@@ -12,16 +12,15 @@
 //! | `leftovers` | the notes about known issues and waived violations |
 //! | `figures` | the grid of seeds, the faults and the plots on a page |
 //! | `terminal`, `markdown`, `page` | the order of the parts in each output |
-#![doc(hidden)]
 
 mod brief;
-mod entry;
-mod fact;
-mod figures;
+pub mod entry;
+pub mod fact;
+pub mod figures;
 pub(crate) mod leftovers;
 mod markdown;
 pub(crate) mod outcomes;
-mod page;
+pub mod page;
 pub(crate) mod tally;
 mod terminal;
 #[cfg(test)]
@@ -30,21 +29,18 @@ mod tests;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use rashomon_harness::campaign::{Counts, Ending, Tally};
-use rashomon_harness::results::VerdictKind;
+use rashomon_checker::VerdictKind;
+use rashomon_harness::internal::search::campaign::summary::Counts;
+use rashomon_harness::internal::search::campaign::tally::Tally;
+use rashomon_harness::internal::search::triage::record::Ending;
 
-pub use entry::{BUG_REPORT_FILE, Entry};
-pub(crate) use entry::{BUG_REPORT_LABEL, REPORT_FILE};
-pub use fact::Fact;
-pub(crate) use fact::Link;
-pub use figures::Runs;
-use outcomes::OutcomeGrid;
-pub use page::Stage;
-pub(crate) use page::kind_section_id;
-
-use crate::document::{Block, Row, to_plain_text};
-use crate::terminal::{Detail, Look};
+use crate::document::look::{Detail, Look};
+use crate::document::terminal::to_plain_text;
+use crate::document::{Block, Row};
 use crate::wording::properties::PropertyRow;
+use entry::Entry;
+use fact::Fact;
+use outcomes::OutcomeGrid;
 
 /// The contents of a summary of many runs. Empty parts are not shown.
 #[derive(Clone, Debug)]

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use rashomon_harness::campaign::{Counts, Row};
-use rashomon_harness::figures::count;
+use rashomon_harness::internal::search::campaign::summary::{Counts, Row};
+use rashomon_harness::internal::text::figures::count;
 
-use crate::document::{Block, Column, Table};
+use crate::document::Block;
+use crate::document::table::{Column, Table};
 
 /// The meaning of each symbol in the table.
 const LEGEND: [&str; 4] =

@@ -3,20 +3,23 @@
 
 use std::path::{Path, PathBuf};
 
-use rashomon_harness::campaign::Ending;
-use rashomon_harness::figures::count;
-use rashomon_harness::results::{Results, VerdictKind};
+use rashomon_checker::VerdictKind;
+use rashomon_harness::internal::search::triage::record::Ending;
+use rashomon_harness::internal::text::figures::count;
+use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
 
-use super::fact::Value;
+use super::entry::{Entry, REPORT_FILE};
+use super::fact::{Fact, Value};
 use super::figures::Runs;
 use super::figures::faults::Faults;
 use super::figures::performance::Performance;
 use super::figures::seeds::Grid;
 use super::outcomes::OutcomeGrid;
-use super::{Entry, Fact, REPORT_FILE, SummaryView, Topic};
+use super::{SummaryView, Topic};
 use crate::campaign::short;
-use crate::document::{Block, CodeKind, Text};
+use crate::document::text::Text;
+use crate::document::{Block, CodeKind};
 use crate::html::excerpt::Excerpt;
 use crate::html::frame::Frame;
 use crate::html::plots::fault_bands::svg_definitions;

@@ -1,11 +1,15 @@
 //! Counts the runs for the verdict line, and describes those that have no verdict or a warning.
 
-use rashomon_harness::campaign::{Counts, Ending, Example, InconclusiveRuns, Tally, Tested};
-use rashomon_harness::figures::{count, many};
+use rashomon_harness::internal::search::campaign::summary::{Counts, Example, InconclusiveRuns};
+use rashomon_harness::internal::search::campaign::tally::{Tally, Tested};
+use rashomon_harness::internal::search::triage::record::Ending;
+use rashomon_harness::internal::text::figures::{count, many};
 
-use super::{Entry, Fact, Note, Topic};
+use super::entry::Entry;
+use super::fact::Fact;
+use super::{Note, Topic};
 use crate::document::Row;
-use crate::terminal::Ink;
+use crate::document::look::Ink;
 
 /// The number of runs in each class. Every run is in exactly one.
 struct Classes {

@@ -3,12 +3,16 @@
 
 use std::collections::BTreeSet;
 
-use rashomon_harness::figures::count;
+use rashomon_checker::internal::common::text::one_line;
+use rashomon_harness::internal::text::figures::count;
 
-use super::{Entry, SummaryView, Topic, brief};
-use crate::document::look::wrap_at_spaces;
-use crate::document::{Block, Row, Styled, to_styled};
-use crate::terminal::{Detail, Ink, Look, one_line, verdict_colour};
+use super::entry::Entry;
+use super::{SummaryView, Topic, brief};
+use crate::document::look::{Detail, Ink, Look, wrap_at_spaces};
+use crate::document::styled::Styled;
+use crate::document::terminal::to_styled;
+use crate::document::{Block, Row};
+use crate::terminal::run_summary::verdict_colour;
 use crate::wording::properties;
 
 /// Maximum number of rows in the table of properties.

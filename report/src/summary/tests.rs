@@ -1,10 +1,13 @@
 //! Tests of the order and the length of a summary's parts.
 
-use rashomon_harness::campaign::{Counts, Tally};
+use rashomon_harness::internal::search::campaign::summary::Counts;
+use rashomon_harness::internal::search::campaign::tally::Tally;
+use rashomon_harness::internal::search::triage::record::Ending;
 use serde_json::json;
 
 use super::*;
-use crate::terminal::{Detail, Look};
+use crate::document::look::{Detail, Look};
+use crate::document::terminal::to_plain_text;
 
 const VERBOSE: Look = Look { colour: false, width: None, detail: Detail::Verbose };
 
@@ -177,7 +180,7 @@ p4                                                |= read -> 1 =========|  <- ca
 ";
     let earlier = "p0  |- write 0 -|\n".repeat(6);
     let rows = brief::rows(&[Fact::counterexample(&(earlier + proof))], &Look::default(), 3);
-    let text = crate::document::to_plain_text(&[rows]);
+    let text = to_plain_text(&[rows]);
     let expected = [
         "p3  |- write 3 ------------|",
         "p4               |= read -> 1 ==|  <- cannot be linearized",

@@ -3,13 +3,17 @@
 
 use std::collections::BTreeSet;
 
-use rashomon_checker::explain::diagram::{self, Bar, Style};
-use rashomon_checker::history::Outcome;
-use rashomon_harness::results::{Coverage, OperationLine};
-use rashomon_nemesis::verbs;
+use rashomon_checker::internal::common::sort;
+use rashomon_checker::internal::common::text::one_line;
+use rashomon_checker::internal::explain::diagram::{self, Bar, Style};
+use rashomon_checker::internal::history::operation::Outcome;
+use rashomon_checker::internal::verdict::counterexample::OperationLine;
+use rashomon_harness::internal::results::statistics::Coverage;
+use rashomon_nemesis::internal::language::verbs;
 
-use super::{Ink, Look, Styled};
 use crate::client_name;
+use crate::document::look::{Ink, Look};
+use crate::document::styled::Styled;
 
 /// Maximum width of a diagram, in columns.
 pub(super) const MAX_DIAGRAM_WIDTH: usize = 120;
@@ -41,7 +45,7 @@ pub(super) fn draw_counterexample(
     if is_timed {
         rows.extend(fault_and_leader_rows(shown, coverage));
     }
-    rashomon_checker::sort::by(&mut rows, |row| row.from);
+    sort::by(&mut rows, |row| row.from);
     let instants: BTreeSet<HistoryPoint> =
         rows.iter().flat_map(|row| [Some(row.from), row.to]).flatten().collect();
     let column = |instant: HistoryPoint| instants.range(..instant).count() as u64;
@@ -77,7 +81,7 @@ pub(super) fn labels(shown: &[(&OperationLine, bool)]) -> Vec<String> {
     let label = |(line, _): &(&OperationLine, bool)| {
         let key = line.key.as_ref().filter(|_| has_several_keys).map(|key| format!("{key}: "));
         let outcome = if line.outcome == Outcome::Fail { " (failed)" } else { "" };
-        super::one_line(key.unwrap_or_default() + &line.label + outcome)
+        one_line(key.unwrap_or_default() + &line.label + outcome)
     };
     shown.iter().map(label).collect()
 }
@@ -101,7 +105,7 @@ fn draw_narrow(bars: &[Bar], width: usize, step: usize) -> String {
     let end = step * times.len();
     let lane_width = bars.iter().map(|bar| bar.lane.chars().count()).max().unwrap_or(0);
     let mut sorted: Vec<&Bar> = bars.iter().collect();
-    rashomon_checker::sort::by(&mut sorted, |bar| bar.from);
+    sort::by(&mut sorted, |bar| bar.from);
     let draw = |bar: &Bar| {
         let start = column(bar.from);
         let inner = bar.to.map_or(end, column).saturating_sub(start + 1);
@@ -138,7 +142,7 @@ impl DiagramRow {
             // A coarse clock can record a completion that is no later than its invocation.
             to: to.map(|to| to.max((time(line.from_ns), line.call + 1))),
             lane: match &line.node {
-                Some(node) => format!("{} at {}", client_name(line), super::one_line(node)),
+                Some(node) => format!("{} at {}", client_name(line), one_line(node)),
                 None => client_name(line),
             },
             label: elide_middle(label),

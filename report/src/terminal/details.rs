@@ -2,17 +2,21 @@
 
 use std::time::Duration;
 
-use super::counterexample;
-use crate::document::{Block, Column, Row, Table, to_plain_text};
-use crate::wording::unclaimed;
-use rashomon_harness::facts::{Note, NoteKind};
-use rashomon_harness::figures::size;
-use rashomon_harness::guarantees::{self, Status};
-use rashomon_harness::results::{Coverage, Results, VerdictKind};
-use rashomon_harness::run::fault_log::MemoryUse;
-use rashomon_nemesis::verbs;
+use rashomon_checker::VerdictKind;
+use rashomon_checker::internal::verdict::guarantees::{self, Status};
+use rashomon_harness::internal::facts::notes::{Note, NoteKind};
+use rashomon_harness::internal::results::statistics::Coverage;
+use rashomon_harness::internal::run::fault_log::MemoryUse;
+use rashomon_harness::internal::text::figures::size;
+use rashomon_harness::results::Results;
+use rashomon_nemesis::internal::language::verbs;
 
+use super::proof::counterexample;
+use crate::document::table::{Column, Table};
+use crate::document::terminal::to_plain_text;
+use crate::document::{Block, Row};
 use crate::wording::properties::outcome_words;
+use crate::wording::unclaimed;
 
 /// Width of the column of operation types, in characters.
 const FUNCTION_WIDTH: usize = 7;
@@ -235,8 +239,10 @@ fn fault_and_election_rows(coverage: &Coverage, workload_time: Duration, noun: &
 
 #[cfg(test)]
 mod tests {
+    use rashomon_harness::internal::run::fault_log::FaultSpan;
+
     use super::*;
-    use rashomon_harness::run::fault_log::FaultSpan;
+    use crate::document::terminal::to_plain_text;
 
     #[test]
     fn memory_shows_the_first_and_last_sample() {

@@ -4,28 +4,26 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::fmt::Write;
 
-use rashomon_checker::explain::diagram::{Bar, Style};
-use rashomon_harness::figures::many;
-use rashomon_harness::guarantees::{self, LINEARIZABLE};
-use rashomon_harness::results::{Finding, OperationLine, Results};
+use rashomon_checker::internal::common::sort;
+use rashomon_checker::internal::common::text::one_line;
+use rashomon_checker::internal::explain::diagram::{Bar, Style};
+use rashomon_checker::internal::verdict::counterexample::{
+    Counterexample as Finding, OperationLine,
+};
+use rashomon_checker::internal::verdict::guarantees::{self, LINEARIZABLE};
+use rashomon_harness::internal::text::figures::many;
+use rashomon_harness::results::Results;
 
-use super::Detail;
 use super::counterexample_diagram::{
     MARKS, MAX_DIAGRAM_WIDTH, MAX_DRAWN_OPERATIONS, draw_within, labels,
 };
 use crate::client_name;
-use crate::document::look::LABEL_COLUMN_WIDTH;
+use crate::document::look::{Detail, LABEL_COLUMN_WIDTH};
 use crate::wording::unclaimed;
 
-/// Formats a linearizability counterexample: a diagram, and the results that would have been valid.
-#[doc(hidden)]
-pub fn linearizability_counterexample(finding: &Finding) -> String {
-    linearizability_counterexample_within(finding, None)
-}
-
-/// Like [`linearizability_counterexample`], for a terminal with this `width`.
-#[doc(hidden)]
-pub fn linearizability_counterexample_within(finding: &Finding, width: Option<usize>) -> String {
+/// Formats a linearizability counterexample for a terminal with this `width`: a diagram, and the
+/// results that would have been valid.
+pub fn linearizability_counterexample(finding: &Finding, width: Option<usize>) -> String {
     let mut text = starting_state(finding) + &draw_or_list(&operations_of_finding(finding), width);
     let legal = &finding.explanation.legal;
     if !legal.is_empty() {
@@ -39,14 +37,7 @@ pub fn linearizability_counterexample_within(finding: &Finding, width: Option<us
 
 /// Like [`linearizability_counterexample`], but leaves out operations and the middle of long values,
 /// so that the result fits on a screen. It keeps the operations of the proof, and then the latest.
-#[doc(hidden)]
-pub fn short_counterexample(finding: &Finding) -> String {
-    short_counterexample_within(finding, None)
-}
-
-/// Like [`short_counterexample`], for a terminal with this `width`.
-#[doc(hidden)]
-pub fn short_counterexample_within(finding: &Finding, width: Option<usize>) -> String {
+pub fn short_counterexample(finding: &Finding, width: Option<usize>) -> String {
     const OPERATIONS_MAX: usize = 20;
     let mut short = finding.clone();
     let total = finding.shown().len();
@@ -55,14 +46,14 @@ pub fn short_counterexample_within(finding: &Finding, width: Option<usize>) -> S
             || finding.explanation.proof.iter().any(|step| step.operation == line.id)
     };
     short.minimal.append(&mut short.beside);
-    rashomon_checker::sort::by(&mut short.minimal, |operation| {
+    sort::by(&mut short.minimal, |operation| {
         Reverse((finding.is_stuck(operation), is_proof(operation), operation.call))
     });
     short.minimal.truncate(OPERATIONS_MAX);
     for line in short.minimal.iter_mut().filter(|line| line.label.len() > MAX_DIAGRAM_WIDTH) {
         line.label = super::counterexample_diagram::elide_middle(&line.label);
     }
-    let mut text = linearizability_counterexample_within(&short, width);
+    let mut text = linearizability_counterexample(&short, width);
     if total > OPERATIONS_MAX {
         text += &format!(
             "only {OPERATIONS_MAX} of the counterexample's {total} operations are shown; --verbose shows all\n"
@@ -76,32 +67,28 @@ pub fn short_counterexample_within(finding: &Finding, width: Option<usize>) -> S
 
 /// Formats the counterexample to a claimed guarantee, or else an anomaly that the store allows.
 /// Returns an empty string if there is neither.
-#[doc(hidden)]
-pub fn counterexample(results: &Results) -> String {
-    counterexample_with(results, linearizability_counterexample_within, None)
+pub(crate) fn counterexample(results: &Results) -> String {
+    counterexample_with(results, linearizability_counterexample, None)
 }
 
-/// Like [`counterexample`], for the summary of many runs. That stores the text, and can later shorten
+/// Like `counterexample`, for the summary of many runs. That stores the text, and can later shorten
 /// only its mark, so the rest must fit beside the labels in a terminal of 80 columns.
-#[doc(hidden)]
 pub fn counterexample_for_summary(results: &Results) -> String {
     let width = Some(80 - LABEL_COLUMN_WIDTH);
     let [long_mark, short_mark] = MARKS.map(|mark| format!("{mark}\n"));
-    counterexample_with(results, linearizability_counterexample_within, width)
+    counterexample_with(results, linearizability_counterexample, width)
         .replace(&short_mark, &long_mark)
 }
 
-/// Like [`counterexample`], but fits on a screen unless `detail` is verbose.
-#[doc(hidden)]
+/// Like `counterexample`, but fits on a screen unless `detail` is verbose.
 pub fn counterexample_in(results: &Results, detail: Detail) -> String {
     match detail {
         Detail::Verbose => counterexample(results),
-        _ => fit_on_screen(counterexample_with(results, short_counterexample_within, None)),
+        _ => fit_on_screen(counterexample_with(results, short_counterexample, None)),
     }
 }
 
 /// Cuts `text` off after about a screen of lines.
-#[doc(hidden)]
 pub fn fit_on_screen(text: String) -> String {
     const LINES_MAX: usize = 40;
     match text.match_indices('\n').nth(LINES_MAX - 1).map(|(end, _)| text.split_at(end + 1)) {
@@ -138,13 +125,11 @@ fn allowed_anomaly_heading(guarantee: &str) -> String {
 
 /// Formats the counterexample to the guarantee in `row` as a diagram, or as text if it consists of
 /// transactions.
-#[doc(hidden)]
-pub fn evidence(row: &guarantees::Row) -> String {
+fn evidence(row: &guarantees::Row) -> String {
     evidence_within(row, None)
 }
 
-/// Like [`evidence`], for a terminal with this `width`.
-#[doc(hidden)]
+/// Like `evidence`, for a terminal with this `width`.
 pub fn evidence_within(row: &guarantees::Row, width: Option<usize>) -> String {
     if let Some(violation) = &row.transactions {
         return violation.to_string();
@@ -174,7 +159,7 @@ fn draw_or_list(shown: &[(&OperationLine, bool)], width: Option<usize>) -> Strin
     }
     let bar = |((line, is_marked), label): (&(&OperationLine, bool), String)| Bar {
         lane: match &line.node {
-            Some(node) => format!("{} at {}", client_name(line), super::one_line(node)),
+            Some(node) => format!("{} at {}", client_name(line), one_line(node)),
             None => client_name(line),
         },
         label,
@@ -229,7 +214,7 @@ mod tests {
 
     #[test]
     fn a_counterexample_that_was_not_minimised_still_fits_on_a_screen() {
-        use rashomon_checker::linearizability::Limit;
+        use rashomon_checker::verdict::Limit;
         use rashomon_checker::{Options, Spec};
 
         let operation = |f: &str, value: usize| {
@@ -244,7 +229,7 @@ mod tests {
             Spec::new().limits(limits).check_reader(history.as_bytes(), "history").unwrap();
         let finding = report.counterexample.unwrap();
         let (full, short) =
-            (linearizability_counterexample(&finding), short_counterexample(&finding));
+            (linearizability_counterexample(&finding, None), short_counterexample(&finding, None));
         assert!(full.lines().count() >= 300 && short.lines().count() <= 40, "{short}");
         for words in ["read -> 7", "only 20 of the counterexample's 300", "not minimal"] {
             assert!(short.contains(words), "{short}");

@@ -6,14 +6,22 @@
 use std::fs;
 use std::path::Path;
 
-use rashomon_checker::history::{Format, read_bytes};
-use rashomon_harness::guarantees::Guarantees;
-use rashomon_harness::judge::{Scope, judge_events};
+use rashomon_checker::History;
+use rashomon_checker::history::Format;
+use rashomon_checker::internal::history::read::read_bytes;
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
+use rashomon_checker::internal::verdict::guarantees;
+use rashomon_checker::verdict::Guarantees;
+use rashomon_harness::internal::judge::check::{Scope, judge_events};
+use rashomon_harness::internal::run::fault_log::FaultSpan;
+use rashomon_harness::internal::run::recovery::Recovery;
 use rashomon_harness::plan::Plan;
-use rashomon_harness::run::Recovery;
 use rashomon_nemesis::FaultPlan;
 
 use super::*;
+use crate::document::look::Detail;
+use crate::html::timeline::operations::Operations;
+use crate::terminal::run_summary::format_problems;
 
 fn render(results: &Results, look: &Look) -> String {
     format_run(results, look).into_ansi()
@@ -177,7 +185,7 @@ fn the_stack_of_a_crash_point_before_the_violation_is_shown() {
     let mut results = check_history(STALE_READ_HISTORY, "raft", "linearizable");
     for (from_ns, observed) in [(0, "stack: wal.<sync> < wal.Save"), (u64::MAX, "stack: too.late")]
     {
-        results.coverage.faults.push(rashomon_harness::run::fault_log::FaultSpan {
+        results.coverage.faults.push(FaultSpan {
             id: 9,
             kind: "crash-point".into(),
             asked: String::new(),
@@ -194,8 +202,8 @@ fn the_stack_of_a_crash_point_before_the_violation_is_shown() {
     assert!(text.contains("n2 calls fsync on wal/*\nstack      wal.<sync> < wal.Save\n"), "{text}");
     assert!(!text.contains("too.late"), "{text}");
     results.coverage.faults.pop();
-    let history = rashomon_checker::history::History::from_events(&[]).expect("a history");
-    let page = crate::html::render(&results, &crate::html::Operations::of(&history, None));
+    let history = History::from_events(&[]).expect("a history");
+    let page = crate::html::render(&results, &Operations::of(&history, None));
     assert!(page.contains("<pre>wal.&lt;sync&gt;\nwal.Save</pre>"));
 }
 
@@ -219,7 +227,8 @@ fn a_further_problem_says_whether_it_is_waived() {
         second.waived = is_waived;
         let findings =
             [Finding::new(FindingKind::Crash, "n1 crashed"), second].into_iter().collect();
-        let text = format_findings(&findings, &colourless_look(None, Detail::Normal)).into_ansi();
+        let text =
+            format_problems(&findings, &[], &colourless_look(None, Detail::Normal)).into_ansi();
         assert!(text.starts_with(label) && text.contains("n2 crashed"), "{text}");
     }
 }
@@ -265,7 +274,8 @@ fn a_problem_of_many_nodes_leaves_room_for_the_other_problems() {
             problem
         });
         let findings = (1..=9).map(of_node).chain(others).collect();
-        let text = format_findings(&findings, &colourless_look(None, Detail::Normal)).into_ansi();
+        let text =
+            format_problems(&findings, &[], &colourless_look(None, Detail::Normal)).into_ansi();
         for expected in ["the second other problem", "n2 has a problem", "5 more problems"] {
             assert!(text.contains(expected), "{kind:?} lacks {expected}: {text}");
         }

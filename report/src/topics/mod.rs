@@ -1,6 +1,5 @@
 //! The glossary: definitions of the terms in Rashomon's output, for `rashomon explain` and for the
 //! report's tooltips.
-#![doc(hidden)]
 
 mod collections;
 mod consistency;
@@ -15,10 +14,11 @@ mod transactions;
 
 use std::borrow::Cow;
 
-use rashomon_checker::transactions::{Level, Order};
-use rashomon_harness::campaign::Signature;
-use rashomon_harness::cause::suspects;
-use rashomon_harness::comparison::anomalies::AnomalyKind;
+use rashomon_checker::internal::transactions::level::Order;
+use rashomon_checker::verdict::Level;
+use rashomon_harness::internal::judge::cause::suspects;
+use rashomon_harness::internal::judge::signature::Signature;
+use rashomon_harness::internal::search::comparison::anomalies::kind::AnomalyKind;
 
 /// A term and its definition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

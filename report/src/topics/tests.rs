@@ -2,11 +2,20 @@
 
 use std::collections::BTreeSet;
 
-use rashomon_checker::collections::Collection;
-use rashomon_checker::consistency::{self, Guarantee, Reason};
-use rashomon_checker::explain::Cause;
-use rashomon_checker::transactions::{Anomaly, ElleLevel};
-use rashomon_checker::verdict::FindingKind;
+use rashomon_checker::History;
+use rashomon_checker::consistency::Guarantee;
+use rashomon_checker::internal::collections::Collection;
+use rashomon_checker::internal::consistency::check::ONE_WRITE_ORDER;
+use rashomon_checker::internal::consistency::hierarchy;
+use rashomon_checker::internal::consistency::hierarchy::constraint_graph::Reason;
+use rashomon_checker::internal::model::cause::Cause;
+use rashomon_checker::internal::transactions::anomaly::Anomaly;
+use rashomon_checker::internal::transactions::elle_models::ElleLevel;
+use rashomon_checker::internal::verdict::finding::FindingKind;
+use rashomon_checker::verdict::Level;
+use rashomon_harness::internal::judge::cause::suspects;
+use rashomon_harness::internal::judge::signature::Signature;
+use rashomon_harness::internal::search::triage::known::KnownIssues;
 use rashomon_nemesis::{FaultKind, FileFault, Shutdown};
 
 use super::*;
@@ -25,19 +34,19 @@ fn guarantees_and_isolation_levels_are_defined() {
     assert_defined(Guarantee::ALL.map(Guarantee::as_str));
     assert_defined(Level::all().map(|level| level.to_string()));
     assert_defined(ElleLevel::names());
-    assert_defined(["linearizable", "writes-visible-in-order", consistency::ONE_WRITE_ORDER]);
+    assert_defined(["linearizable", "writes-visible-in-order", ONE_WRITE_ORDER]);
 }
 
 #[test]
 fn anomalies_and_causes_are_defined() {
-    use consistency::Anomaly::{
+    use rashomon_checker::internal::consistency::hierarchy::Anomaly::{
         CyclicCF, CyclicCO, CyclicHB, ThinAirRead, WriteCOInitRead, WriteCORead, WriteHBInitRead,
     };
 
     assert_defined(Anomaly::ALL.map(Anomaly::as_str));
     let causal =
         [CyclicCF, CyclicCO, CyclicHB, ThinAirRead, WriteCOInitRead, WriteCORead, WriteHBInitRead];
-    assert_defined(causal.map(consistency::Anomaly::as_str));
+    assert_defined(causal.map(hierarchy::Anomaly::as_str));
     let reasons = [Reason::ReadFrom, Reason::SessionOrder, Reason::OverwrittenBy, Reason::RealTime];
     assert_defined(reasons.map(Reason::as_str));
     let causes = [
@@ -71,7 +80,7 @@ fn verdicts_and_findings_are_defined() {
 
 #[test]
 fn collections_and_their_properties_are_defined() {
-    let empty = rashomon_checker::history::History::from_events(&[]).expect("a valid history");
+    let empty = History::from_events(&[]).expect("a valid history");
     assert_defined(Collection::NAMES);
     for name in Collection::NAMES {
         let collection: Collection = name.parse().expect("a known collection");
@@ -212,7 +221,7 @@ fn every_kind_of_fault_that_a_summary_names_is_defined() {
     let entry = "[[issue]]\nname = 'n'\nsymptom = 'crash'\nfaults = 'nonsense'";
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, entry).unwrap();
-    let error = rashomon_harness::triage::KnownIssues::read(file.path()).unwrap_err();
+    let error = KnownIssues::read(file.path()).unwrap_err();
     let listed = error.split([',', ' ']).skip_while(|word| *word != "add");
     let kinds: Vec<&str> = listed.take_while(|word| *word != "truncate").collect();
     assert!(kinds.contains(&"clock-offset"), "{error}");

@@ -1,8 +1,9 @@
 //! Chooses the crash points (faults injected at a place in a node's code) whose call stacks are
 //! shown with a violation.
 
-use rashomon_harness::results::{Coverage, OperationLine};
-use rashomon_harness::run::fault_log::FaultSpan;
+use rashomon_checker::internal::verdict::counterexample::OperationLine;
+use rashomon_harness::internal::results::statistics::Coverage;
+use rashomon_harness::internal::run::fault_log::FaultSpan;
 
 /// Returns the last `count` crash points that nodes reached before the counterexample ended, in
 /// time order and with their call stacks. `proof` holds the counterexample's operations. If it is

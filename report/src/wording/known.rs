@@ -1,8 +1,9 @@
 //! Formats the known issues of a single run, and the entries that would match its violations.
 
-use rashomon_harness::triage::Leftovers;
+use rashomon_harness::internal::search::triage::waived::Leftovers;
 
-use crate::document::{Block, Row, to_plain_text};
+use crate::document::terminal::to_plain_text;
+use crate::document::{Block, Row};
 
 /// Returns the row with a violation's `entry` for a file of known issues.
 fn entry_row(entry: &str) -> Row {

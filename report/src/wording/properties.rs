@@ -1,12 +1,15 @@
 //! The table of properties, which are assertions and commands, in the form that a run and a hunt share.
 
-use rashomon_harness::commands::{
-    Properties, Property, PropertyKind, PropertyStatus, SELF_CHECKED,
+use rashomon_checker::internal::verdict::check::self_checked::SELF_CHECKED;
+use rashomon_harness::internal::search::hunt::coverage::properties::PropertyRuns;
+use rashomon_harness::internal::text::figures::count;
+use rashomon_harness::internal::workload::commands::properties::{
+    Properties, Property, PropertyKind, PropertyStatus,
 };
-use rashomon_harness::figures::count;
-use rashomon_harness::hunt::PropertyRuns;
 
-use crate::document::{Block, Column, Table, Text};
+use crate::document::Block;
+use crate::document::table::{Column, Table};
+use crate::document::text::Text;
 
 /// Maximum number of rows in the table on a page.
 const MAX_PAGE_ROWS: usize = 1_000;

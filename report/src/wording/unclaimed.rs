@@ -3,7 +3,7 @@
 //! A counterexample to such a guarantee is behaviour that the store allows. It never affects the
 //! verdict, so it must not read like a failure: the guarantee is "not met", never "violated".
 
-use rashomon_harness::guarantees::{LINEARIZABLE, Row, Status};
+use rashomon_checker::internal::verdict::guarantees::{LINEARIZABLE, Row, Status};
 
 /// Returns the result of checking a guarantee, in one or two words.
 pub(crate) fn guarantee_status(row: &Row) -> &'static str {
@@ -24,6 +24,8 @@ pub(crate) fn unmet_guarantee_note(guarantee: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use rashomon_checker::internal::verdict::guarantees::{LINEARIZABLE, Row, Status};
+
     use super::*;
 
     #[test]

@@ -24,17 +24,24 @@ use std::sync::LazyLock;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use rashomon_checker::consistency::Guarantee;
-use rashomon_checker::history::{EventType, NEVER, OpId, Operation, Outcome, Value};
-use rashomon_checker::model::{Call, Part, Specification, Visitor};
-use rashomon_checker::verdict::OperationLine;
-use rashomon_checker::{Explanation, History, Model, Report, Spec};
-use rashomon_harness::guarantees::first_violated;
-use rashomon_harness::judge::{Scope, judge_events};
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::explain::Explanation;
+use rashomon_checker::internal::history::event::EventType;
+use rashomon_checker::internal::history::operation::{NEVER, OpId, Operation, Outcome};
+use rashomon_checker::internal::model::built_in::Model;
+use rashomon_checker::internal::model::{Call, Part, Specification, Visitor};
+use rashomon_checker::internal::verdict::counterexample::OperationLine;
+use rashomon_checker::internal::verdict::guarantees::first_violated;
+use rashomon_checker::verdict::Report;
+use rashomon_checker::{History, Spec, VerdictKind};
+use rashomon_harness::internal::judge::check::{Scope, judge_events};
+use rashomon_harness::internal::run::recovery::Recovery;
 use rashomon_harness::plan::Plan;
-use rashomon_harness::results::{Results, VerdictKind};
-use rashomon_harness::run::Recovery;
+use rashomon_harness::results::Results;
 use rashomon_nemesis::FaultPlan;
-use rashomon_report::terminal::{Look, evidence_within, format_run, short_counterexample_within};
+use rashomon_report::internal::document::look::Look;
+use rashomon_report::internal::terminal::proof::{evidence_within, short_counterexample};
+use rashomon_report::internal::terminal::run_summary::format_run;
 
 /// Number of violations of each model and guarantee. The slow tier has over 10,000 in all.
 const VIOLATIONS: usize = if rashomon_prerequisite::IS_SLOW_TIER { 400 } else { 20 };
@@ -90,7 +97,7 @@ fn shown_proof<'a>(
     for width in [None, Some(80)].into_iter().filter(|_| proof.len() <= 20) {
         let of_check = finding.map_or_else(
             || evidence_within(row, width),
-            |finding| short_counterexample_within(finding, width),
+            |finding| short_counterexample(finding, width),
         );
         for text in [of_check, format_run(&run, &Look { width, ..Look::default() }).into_ansi()] {
             screen::assert_shows(&text, &proof, history, case);

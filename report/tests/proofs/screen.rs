@@ -3,8 +3,10 @@
 use std::sync::LazyLock;
 
 use rashomon_checker::History;
-use rashomon_checker::history::{Outcome, Value};
-use rashomon_checker::verdict::OperationLine;
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::history::operation::Outcome;
+use rashomon_checker::internal::verdict::counterexample::OperationLine;
+
 use regex::Regex;
 
 macro_rules! regex {

@@ -9,7 +9,10 @@ use std::time::Duration;
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
-use rashomon_nemesis::{Fault, NodeSet, Partition, Pick, Schedule, Step};
+use rashomon_nemesis::Schedule;
+use rashomon_nemesis::internal::language::fault::{Fault, Partition};
+use rashomon_nemesis::internal::language::nodes::{NodeSet, Pick};
+use rashomon_nemesis::internal::language::schedule::Step;
 
 use super::schedules;
 
@@ -159,6 +162,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use rand::SeedableRng;
+    use rashomon_nemesis::Schedule;
 
     use super::*;
 

@@ -6,7 +6,7 @@
 //! Fault Tolerance", FAST 2017). An [`Environment`] sets the frequency of each fault. The run's
 //! seed decides when each one starts and how long it lasts.
 //!
-//! [`Environment`]: crate::environment::Environment
+//! [`Environment`]: crate::scenario::environment::Environment
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -16,7 +16,8 @@ use std::time::Duration;
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
-use rashomon_nemesis::{FaultKind, FaultKinds, TextDuration};
+use rashomon_nemesis::internal::language::syntax::TextDuration;
+use rashomon_nemesis::{FaultKind, FaultKinds};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// A fault that affects one node at random times.
@@ -70,7 +71,7 @@ impl RandomFault {
     }
 
     /// Returns the fault kind that this fault belongs to.
-    pub fn kind(self) -> FaultKind {
+    fn kind(self) -> FaultKind {
         match self {
             RandomFault::Pause => FaultKind::Pause,
             RandomFault::ClockJump | RandomFault::ClockStrobe => FaultKind::Clock,
@@ -98,7 +99,7 @@ impl RandomFault {
 
     /// Returns `true` if this fault exceeds the bound on clock drift that leases assume (Ongaro
     /// §6.4.1), so that lease reads need not be linearizable.
-    pub fn breaks_leases(self) -> bool {
+    fn breaks_leases(self) -> bool {
         self == RandomFault::ClockJump
     }
 }
@@ -127,15 +128,15 @@ fn known_fault_names() -> String {
 
 impl RandomFaults {
     /// All random faults disabled.
-    pub const NONE: RandomFaults = RandomFaults([None; RandomFault::ALL.len()]);
+    pub(crate) const NONE: RandomFaults = RandomFaults([None; RandomFault::ALL.len()]);
 
     /// Returns `true` if all random faults are disabled.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         *self == Self::NONE
     }
 
     /// Returns the mean interval between occurrences of `fault` on a node, in nanoseconds.
-    pub fn interval(&self, fault: RandomFault) -> Option<u64> {
+    pub(crate) fn interval(&self, fault: RandomFault) -> Option<u64> {
         self.0[fault as usize]
     }
 
@@ -148,7 +149,7 @@ impl RandomFaults {
     ///
     /// If a kind has several faults, a random subset of them is enabled. Clock jumps are excluded
     /// if `leases` is set, and bit rot is excluded if `kinds` includes membership changes.
-    pub fn generate(kinds: &FaultKinds, leases: bool, rng: &mut ChaCha8Rng) -> Self {
+    pub(crate) fn generate(kinds: &FaultKinds, leases: bool, rng: &mut ChaCha8Rng) -> Self {
         let mut faults = RandomFaults::NONE;
         for fault in RandomFault::ALL {
             // With bit rot, removing members could leave only a minority with intact disks.
@@ -241,6 +242,7 @@ fn parse_interval(text: &str) -> Result<u64, ParseRandomFaultError> {
 #[cfg(test)]
 mod tests {
     use rand::SeedableRng;
+    use rashomon_nemesis::FaultKinds;
 
     use super::*;
 

@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use rand::{Rng, RngExt};
 use rand_chacha::ChaCha8Rng;
-use rashomon_nemesis::{
-    Fault, FaultKind, FaultKinds, NodeSet, Partition, Pick, Schedule, Step as ScheduleStep,
-};
+use rashomon_nemesis::internal::language::fault::{Fault, Partition};
+use rashomon_nemesis::internal::language::nodes::{NodeSet, Pick};
+use rashomon_nemesis::internal::language::schedule::Step as ScheduleStep;
+use rashomon_nemesis::{FaultKind, FaultKinds, Schedule};
 
 /// Length of the period at the end of a run in which no new sequence of faults starts.
 const QUIET_PERIOD: Duration = Duration::from_millis(1500);
@@ -264,9 +265,10 @@ fn random_partition(rng: &mut ChaCha8Rng) -> Partition {
 #[cfg(test)]
 mod tests {
     use rand::SeedableRng;
+    use rashomon_nemesis::{FaultKind, FaultKinds, Schedule};
 
     use super::*;
-    use crate::scenario::environment::scheduled_kinds;
+    use crate::scenario::environment::kinds::scheduled_kinds;
 
     #[test]
     #[ignore = "gate"]

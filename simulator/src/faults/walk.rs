@@ -8,19 +8,25 @@ use std::time::Duration;
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
-use rashomon_harness::hunt::SimulatedRun;
-use rashomon_harness::script::Script;
-use rashomon_harness::streams::{Stream, stream};
+use rashomon_harness::internal::plan::streams::{Stream, stream};
+use rashomon_harness::internal::search::hunt::walk::simulated::SimulatedRun;
+use rashomon_harness::internal::search::triage::record::Cell;
+use rashomon_harness::internal::workload::script::Script;
 use rashomon_harness::system::Profile;
-use rashomon_nemesis::{Directive, Event, Schedule, ScheduleLine, Wait};
-use rashomon_stores::raft::Election;
+use rashomon_nemesis::Schedule;
+use rashomon_nemesis::internal::language::directive::Directive;
+use rashomon_nemesis::internal::language::schedule::line::ScheduleLine;
+use rashomon_nemesis::internal::language::wait::{Event, Wait};
+use rashomon_stores::internal::raft::settings::Election;
 
 use crate::faults::random_faults::RandomFault;
-use crate::scenario::environment::{Environment, random_kinds};
-use crate::{Scenario, Settings};
+use crate::scenario::Scenario;
+use crate::scenario::environment::Environment;
+use crate::scenario::environment::kinds::random_kinds;
+use crate::settings::Settings;
 
 /// The value of `--nemesis` that selects these faults.
-pub const WALK: &str = rashomon_harness::campaign::Cell::WALK;
+pub const WALK: &str = Cell::WALK;
 
 /// A run with fewer operations has neither bursts nor extra reads, which could leave it without a
 /// successful write or compare-and-set.

@@ -3,10 +3,10 @@
 
 use std::collections::BTreeMap;
 
+use rashomon_stores::internal::raft::Raft;
+use rashomon_stores::internal::raft::log::{Entry, Index, Payload};
+use rashomon_stores::internal::raft::snapshot::Snapshot;
 use rashomon_stores::kv::{Op, Store, Value};
-use rashomon_stores::raft::Raft;
-use rashomon_stores::raft::log::{Entry, Index, Payload};
-use rashomon_stores::raft::snapshot::Snapshot;
 use rashomon_stores::replica::{NodeId, Replica};
 
 /// Checks that all servers apply the same entry at each log index.

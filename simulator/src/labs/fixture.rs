@@ -16,21 +16,22 @@ use std::task::Poll;
 use std::time::Duration;
 
 use rand_chacha::ChaCha8Rng;
+use rashomon_harness::internal::plan::streams::{Stream, stream};
 use rashomon_nemesis::{Direction, Grudge, LinkFault, Node};
+use rashomon_stores::internal::invariants::RaftInvariants;
+use rashomon_stores::internal::raft::log::{HardState, Payload, Record, Term};
+use rashomon_stores::internal::raft::{Options, Raft};
 use rashomon_stores::kv::{Command, Op, Value};
-use rashomon_stores::raft::log::{HardState, Payload, Record, Term};
-use rashomon_stores::raft::{Options, Raft};
 use rashomon_stores::replica::{NodeId, Reply, Request, RequestId, Role};
+use rashomon_stores::witness::InvariantChecker;
 
 use super::apply_checker::ApplyChecker;
 use super::executor::{Scheduler, TaskId};
 use super::network::{LabDeliveryPolicy, NetworkState};
 use super::{Bound, Failure, Outcome};
 use crate::scenario::environment::Environment;
-use crate::world::{Response, World, WorldEvent};
-use rashomon_harness::streams::{Stream, stream};
-use rashomon_stores::invariants::RaftInvariants;
-use rashomon_stores::witness::InvariantChecker;
+use crate::world::World;
+use crate::world::outputs::{Response, WorldEvent};
 
 /// The key that the tests' commands write to.
 const KEY: &str = "lab";

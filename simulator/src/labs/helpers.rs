@@ -2,8 +2,8 @@
 //! applied. Their tolerances and timeouts are part of the tests' definition.
 
 use rand::RngExt;
+use rashomon_stores::internal::raft::log::Term;
 use rashomon_stores::kv::Value;
-use rashomon_stores::raft::log::Term;
 use rashomon_stores::replica::{Role, Status};
 
 use super::fixture::{Lab, node_id};

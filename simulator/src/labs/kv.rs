@@ -4,16 +4,19 @@
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
-use rashomon_checker::history::{Event, EventType, History, Process, Value};
-use rashomon_checker::linearizability::{self, Options, Verdict};
-use rashomon_checker::model::Model;
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::history::event::{Event, EventType, Process};
+use rashomon_checker::internal::linearizability;
+use rashomon_checker::internal::linearizability::verdict::Verdict;
+use rashomon_checker::internal::model::built_in::Model;
+use rashomon_checker::{History, Options};
+use rashomon_harness::internal::run::entry::Entry;
 
 use super::Failure;
 use super::executor::JoinHandle;
 use super::fixture::Lab;
 use super::helpers::ELECTION_TIMEOUT;
 use super::kv_client::{KvClient, format_last_chars};
-use rashomon_harness::run::recorder::Entry;
 
 /// Parameters of a key-value test.
 #[derive(Clone, Copy, Debug)]

@@ -11,7 +11,8 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use rashomon_stores::kv::{Command, Op, Output, Session, Value};
+use rashomon_stores::internal::kv::session::Session;
+use rashomon_stores::kv::{Command, Op, Output, Value};
 use rashomon_stores::replica::{Refusal, Reply, Request};
 
 use super::fixture::Lab;

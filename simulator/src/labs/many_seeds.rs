@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use rashomon_stores::raft::mutants::Bug;
+use rashomon_stores::internal::raft::mutants::Bug;
 use rayon::prelude::*;
 
 use super::{Bound, Failure, Outcome, Test};

@@ -21,7 +21,6 @@
 //! bytes, and still arrives if its sender crashes. Servers compact their logs every ten entries
 //! rather than by size. Leaders send heartbeats every 100 ms. Clients pause for up to 20 ms between
 //! operations, and wait 500 ms for a response. An undecided linearizability check fails the test.
-#![doc(hidden)]
 
 mod apply_checker;
 mod compaction;
@@ -33,7 +32,7 @@ mod kv;
 mod kv_client;
 mod kv_service;
 mod kv_snapshots;
-mod many_seeds;
+pub mod many_seeds;
 mod network;
 mod persistence;
 mod replication;
@@ -44,13 +43,11 @@ use std::fmt;
 use std::pin::Pin;
 use std::time::Duration;
 
-use rashomon_stores::raft::Options;
-use rashomon_stores::raft::mutants::Bug;
+use rashomon_stores::internal::raft::Options;
+use rashomon_stores::internal::raft::mutants::Bug;
 
 use fixture::Lab;
 use kv::KvTest;
-
-pub use many_seeds::Survey;
 
 const MILLISECOND: u64 = 1_000_000;
 
@@ -267,7 +264,8 @@ impl Test {
     }
 
     /// Returns the test called `name`.
-    pub fn named(name: &str) -> Option<&'static Test> {
+    #[cfg(test)]
+    pub(crate) fn named(name: &str) -> Option<&'static Test> {
         TESTS.iter().find(|test| test.name == name)
     }
 

@@ -8,8 +8,8 @@ use std::rc::Rc;
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
-use rashomon_stores::raft::log::Entry;
-use rashomon_stores::raft::message::{Body, Message};
+use rashomon_stores::internal::raft::log::Entry;
+use rashomon_stores::internal::raft::message::{Body, Message};
 use rashomon_stores::replica::NodeId;
 
 use super::MILLISECOND;

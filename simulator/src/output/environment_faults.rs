@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rashomon_checker::consistency::Clocks;
-use rashomon_harness::cause::Statement;
-use rashomon_harness::facts::{CLOCKS_NOTE, ENVIRONMENT_NOTE};
-use rashomon_harness::triage::Measures;
+use rashomon_harness::internal::facts::notes::{CLOCKS_NOTE, ENVIRONMENT_NOTE};
+use rashomon_harness::internal::judge::cause::Statement;
+use rashomon_harness::internal::search::triage::measures::Measures;
 
-use crate::Scenario;
-use crate::scenario::environment::{Chance, Environment, Latency};
+use crate::scenario::Scenario;
+use crate::scenario::environment::Environment;
+use crate::scenario::environment::distributions::{Chance, Latency};
 use crate::verdict::CheckedRun;
 use crate::world::initial_clock_readings;
 
@@ -26,7 +27,6 @@ impl Latency {
 impl CheckedRun {
     /// Adds the faults of the environment to `measures`. Each applies throughout the run, and counts
     /// as one fault.
-    #[doc(hidden)]
     pub fn add_environment_to(&self, measures: &mut Measures) {
         for (kind, took_effect) in self.environment() {
             measures.add_fault(kind, took_effect);

@@ -1,5 +1,5 @@
 //! A human-readable log of a run, with one line per event. It is exposed as
-//! [`Recorded::story`](crate::Recorded::story).
+//! [`Recorded::story`](super::recorded::Recorded::story).
 
 use std::fmt::Write;
 

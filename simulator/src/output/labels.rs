@@ -3,6 +3,8 @@
 //! Their names are keys in JSON output and stored runs, so they cannot change. Use these functions
 //! when printing a name, but never when comparing or storing one.
 
+use rashomon_harness::internal::judge::signature::Signature;
+
 /// Returns the label of the coverage counter `key`: a plural noun phrase that can follow a count. A
 /// key that needs no label, or belongs to a user-defined protocol, is returned unchanged.
 pub fn counter(key: &str) -> &str {
@@ -55,7 +57,7 @@ pub fn counter(key: &str) -> &str {
 /// Returns the label of the invariant `name`. A name that needs no label, or belongs to a
 /// user-defined protocol, is returned unchanged.
 pub fn invariant(name: &str) -> &str {
-    rashomon_harness::campaign::Signature::invariant_label(name)
+    Signature::invariant_label(name)
 }
 
 #[cfg(test)]

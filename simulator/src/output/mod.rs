@@ -2,7 +2,6 @@
 
 mod environment_faults;
 pub(crate) mod event_log;
-#[doc(hidden)]
 pub mod labels;
-pub(crate) mod recorded;
-pub(crate) mod snapshots;
+pub mod recorded;
+pub mod snapshots;

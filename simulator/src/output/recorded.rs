@@ -1,13 +1,16 @@
 //! The output of a simulated run, and the options that select it.
 
-use rashomon_checker::history::Event;
-use rashomon_harness::results::MessageLine;
-use rashomon_harness::run::Recovery;
-use rashomon_nemesis::Step;
+use rashomon_checker::internal::history::event::Event;
+use rashomon_harness::internal::results::messages::MessageLine;
+use rashomon_harness::internal::run::recovery::Recovery;
+use rashomon_nemesis::internal::language::schedule::Step;
 use rashomon_stores::replica::NodeId;
 use rashomon_stores::witness::InvariantViolation;
 
-use crate::{FaultStats, Snapshots, TimeRange, Traffic};
+use crate::output::snapshots::Snapshots;
+use crate::world::fault_stats::FaultStats;
+use crate::world::messages::TimeRange;
+use crate::world::network::Traffic;
 
 /// Selects the output to record in addition to the history. None of it affects the run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -35,7 +38,6 @@ impl RecordOptions {
 
 /// The output of a simulated run.
 #[derive(Debug)]
-#[doc(hidden)]
 pub struct Recorded {
     /// The history.
     pub events: Vec<Event>,
@@ -55,7 +57,7 @@ pub struct Recorded {
     pub simulated: u64,
     /// The human-readable event log, if requested.
     pub story: Option<String>,
-    /// The events recorded at each node (see [`rashomon_stores::observe::trace`]), if requested.
+    /// The events recorded at each node (see [`trace`](rashomon_stores::internal::observe::trace)), if requested.
     pub traces: Vec<(NodeId, Vec<u8>)>,
     /// The fault schedule steps that were executed, with their actual times and target nodes.
     pub struck: Vec<Step>,

@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
-use rashomon_harness::streams::{Stream, stream};
-use rashomon_stores::observe::cut::Cut;
-use rashomon_stores::observe::mutants::Bug;
-use rashomon_stores::observe::snapshot::Part;
+use rashomon_harness::internal::plan::streams::{Stream, stream};
+use rashomon_stores::internal::observe::cut::Cut;
+use rashomon_stores::internal::observe::mutants::Bug;
+use rashomon_stores::internal::observe::snapshot::Part;
 use rashomon_stores::replica::{NodeId, Replica};
 
 use crate::world::World;
@@ -25,7 +25,6 @@ const SNAPSHOT_TIMEOUT: u64 = 5_000_000_000;
 
 /// Settings for periodic snapshots.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct Snapshots {
     /// Mean interval between snapshots.
     pub every: Duration,

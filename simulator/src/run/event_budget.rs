@@ -3,7 +3,7 @@
 //!
 //! The limits count events, not bytes or seconds, so a seed has the same verdict on every machine.
 
-use crate::Scenario;
+use crate::scenario::Scenario;
 
 /// Maximum number of queued events. A busy run has a few thousand.
 const MAX_QUEUED_EVENTS: usize = 500_000;

@@ -1,42 +1,47 @@
-//! Drives a run in virtual time: [`rashomon_harness::run::Run`] makes the decisions, and the
+//! Drives a run in virtual time: [`Run`](rashomon_harness::internal::run::machine::Run) makes the decisions, and the
 //! [`World`] executes them.
 //!
 //! As in a live run, the workload runs under faults, the faults are healed, and recovery is
 //! checked. Live and simulated runs share the code that controls clients, faults and recovery.
 
-pub(crate) mod event_budget;
+mod event_budget;
 pub(crate) mod panic_guard;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use rashomon_checker::history::Event;
+use rashomon_checker::internal::history::event::Event;
+use rashomon_harness::internal::retry::{Next, RETRY_DELAY};
+use rashomon_harness::internal::run::clients::Worker;
+use rashomon_harness::internal::run::effects::{Alarm, Effect, Input, Query};
+use rashomon_harness::internal::run::entry::Entry;
+use rashomon_harness::internal::run::fault_log;
+use rashomon_harness::internal::run::machine::{self, Verbosity, nanoseconds};
+use rashomon_harness::internal::run::orders::{Member, Reply, Task};
+use rashomon_harness::internal::run::probe::log::ProbeLog;
+use rashomon_harness::internal::run::recovery::Recovery;
+use rashomon_harness::internal::search::triage::simulation::Breach;
+use rashomon_harness::internal::system::cluster_state::Membership;
 use rashomon_harness::operation::{Answer, Operation};
-use rashomon_harness::retry::{Next, RETRY_DELAY};
-use rashomon_harness::run::orders::{Member, Reply, Task};
-use rashomon_harness::run::recorder::Entry;
-use rashomon_harness::run::{
-    self as harness, Alarm, Effect, Input, ProbeLog, Query, Recovery, Verbosity, Worker, fault_log,
-    nanoseconds,
-};
-use rashomon_harness::system::{Applied, Ended, Leader, Membership, Profile, Unsettled};
-use rashomon_harness::triage::Breach;
+use rashomon_harness::system::{Applied, Ended, Leader, Profile, Unsettled};
 use rashomon_nemesis::{Action, Node, Shutdown};
 use rashomon_stores::replica::{Admin, NodeId, Refusal, Replica, Request, RequestId, Status};
 use rashomon_stores::witness::{InvariantChecker, InvariantViolation, NoInvariants};
-use rashomon_systems::builtin::agree::{agree, member, progress_hash};
-use rashomon_systems::builtin::progress_timeout;
+use rashomon_systems::internal::builtin::agree::{agree, member, progress_hash};
+use rashomon_systems::internal::builtin::system::progress_timeout;
 
-use super::Scenario;
-use super::world::{
-    FaultChange, FaultEvent, MessageRecorder, ObserverOptions, Response, World, WorldEvent,
-};
+use super::world::World;
 use crate::faults::random_faults::RandomFault;
 use crate::output::event_log::EventLog;
 use crate::output::recorded::{RecordOptions, Recorded};
 use crate::output::snapshots::{POLL_INTERVAL, SnapshotCollector, SnapshotOutcome};
+use crate::scenario::Scenario;
 use crate::search::checkpoints::{Checkpoints, MIN_CHECKPOINT_EVENTS};
 use crate::world::client::{Client, ClientOptions};
+use crate::world::messages::MessageRecorder;
+use crate::world::observers::ObserverOptions;
+use crate::world::outputs::{Response, WorldEvent};
+use crate::world::random_faults::{FaultChange, FaultEvent};
 use event_budget::EventBudget;
 use panic_guard::guarded;
 
@@ -59,7 +64,7 @@ pub(super) struct Run<R: Replica, W> {
     profile: Profile,
     has_started: bool,
     /// The test logic shared with live runs. It decides on operations and faults.
-    run: harness::Run,
+    run: machine::Run,
     /// Events that are waiting to be passed to the test logic in `run`.
     inbox: VecDeque<Input>,
     world: World<R, DriverTimer>,
@@ -120,7 +125,7 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
             None => world.enable_tracking_for(&NoInvariants),
         }
         let plan = scenario.plan_with_operations(profile);
-        let mut run = harness::Run::new(&plan, profile);
+        let mut run = machine::Run::new(&plan, profile);
         run.set_progress_timeout(progress_timeout(scenario.election().max_ms));
         run.set_verbosity(if record.story { Verbosity::Everything } else { Verbosity::Silent });
         let count = run.clients();

@@ -9,16 +9,17 @@ use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 use rashomon_checker::history::Value;
-use rashomon_harness::plan::ClientFlags;
-use rashomon_harness::script::{Planned, Script};
-use rashomon_harness::streams::{Stream, stream};
+use rashomon_harness::internal::plan::client_flags::ClientFlags;
+use rashomon_harness::internal::plan::streams::{Stream, stream};
+use rashomon_harness::internal::workload::script::{Planned, Script};
+use rashomon_harness::plan::WorkloadName;
 use rashomon_harness::system::Profile;
-use rashomon_harness::workload::WorkloadName;
-use rashomon_stores::catalogue::Store;
-use rashomon_systems::builtin;
-use rashomon_systems::builtin::parse_store;
+use rashomon_stores::internal::catalogue::Store;
+use rashomon_systems::internal::builtin::system::{self, parse_store};
 
-use crate::{Scenario, Settings, Values};
+use crate::scenario::Scenario;
+use crate::scenario::value_encoding::Values;
+use crate::settings::Settings;
 
 /// The choices that [`Settings`] leave to each seed, such as the test parameters for `--workload
 /// any`.
@@ -70,7 +71,7 @@ impl Choices {
         let with_sizes = |store: Store| {
             sizes
                 .iter()
-                .filter_map(move |&nodes| Some((builtin::profile(store, nodes).ok()?, nodes)))
+                .filter_map(move |&nodes| Some((system::profile(store, nodes).ok()?, nodes)))
         };
         let systems: Vec<_> = stores.into_iter().flat_map(with_sizes).collect();
         if systems.is_empty() {

@@ -5,7 +5,8 @@
 
 use std::path::Path;
 
-use rashomon_harness::{format1, text_file, version};
+use rashomon_harness::internal::run_files::{format1, version};
+use rashomon_harness::internal::text::text_file;
 use serde::de::Error as _;
 use serde_json::{Map, Value};
 
@@ -26,7 +27,6 @@ const ENVIRONMENT_KEYS: &str =
 /// The contents of a scenario file.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
-#[doc(hidden)]
 pub struct ScenarioFile {
     /// The scenario.
     pub scenario: Scenario,
@@ -112,6 +112,8 @@ fn remove_unknown_keys(
 
 #[cfg(test)]
 mod tests {
+    use rashomon_harness::internal::run_files::version;
+
     use super::*;
 
     const SCENARIO: &str = "store = 'raft'\nworkload = 'register'\nnodes = 3\nseed = 1\n\

@@ -4,12 +4,10 @@
 //! determines the whole run. The remaining randomness, such as message latencies, comes from the
 //! scenario's own seed.
 
-#[doc(hidden)]
 pub mod choices;
-#[doc(hidden)]
 pub mod environment;
-mod file;
-pub(crate) mod tuning;
+pub mod file;
+pub mod tuning;
 pub(crate) mod value_encoding;
 
 use std::collections::BTreeMap;
@@ -18,22 +16,29 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use rand::RngExt;
-use rashomon_harness::comparison::plan::WARM_UP;
-use rashomon_harness::guarantees::Guarantees;
-use rashomon_harness::plan::Plan;
-use rashomon_harness::script::Script;
-use rashomon_harness::streams::{Stream, stream};
+use rashomon_checker::verdict::Guarantees;
+use rashomon_harness::internal::plan::streams::{Stream, stream};
+use rashomon_harness::internal::run_files::version;
+use rashomon_harness::internal::search::comparison::plan::WARM_UP;
+use rashomon_harness::internal::workload::script::Script;
+use rashomon_harness::plan::{Plan, WorkloadName};
 use rashomon_harness::system::Profile;
-use rashomon_harness::workload::WorkloadName;
-use rashomon_nemesis::{FaultKind, FaultPlan, Mixture, Schedule, TextDuration, UnknownNode};
+use rashomon_nemesis::internal::language::fault::UnknownNode;
+use rashomon_nemesis::internal::language::syntax::TextDuration;
+use rashomon_nemesis::internal::random::swarm::Mixture;
+use rashomon_nemesis::{FaultKind, FaultPlan, Schedule};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::{Choices, Recorded, Settings, Tuning, Values};
 use crate::faults::random_faults::RandomFault;
 use crate::faults::{churn, schedules, walk};
-use environment::{Environment, random_kinds, scheduled_kinds};
-
-pub use file::ScenarioFile;
+use crate::output::recorded::Recorded;
+use crate::settings::Settings;
+use choices::Choices;
+use environment::Environment;
+use environment::kinds::{random_kinds, scheduled_kinds};
+use file::ScenarioFile;
+use tuning::Tuning;
+use value_encoding::Values;
 
 /// The complete description of a simulated run. It is stored as TOML; see `docs/sim.md`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -103,7 +108,6 @@ pub struct Scenario {
 
 /// An error from loading a scenario file.
 #[derive(Debug, thiserror::Error)]
-#[doc(hidden)]
 pub enum ScenarioError {
     /// The file cannot be read.
     #[error("cannot read the scenario {}", .0.display())]
@@ -124,7 +128,6 @@ fn read_schedule<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Sc
 
 /// The reason why a scenario is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[doc(hidden)]
 pub enum InvalidScenario {
     /// The number of nodes is zero or too large.
     #[error("`nodes` must be from 1 to {INITIAL_NODES_MAX}")]
@@ -165,6 +168,23 @@ const OPERATION_TIMEOUTS: [Duration; 4] = [
     Duration::from_millis(100),
 ];
 
+impl Scenario {
+    /// Returns the scenario as TOML.
+    pub fn to_toml(&self) -> String {
+        const EXPECT: &str = "a scenario can be serialized as TOML";
+        // Serde cannot name a field differently in TOML and JSON, so rename `climate` to
+        // `environment` in the text. It is the last field, so its tables are at the end.
+        let section =
+            |key| toml::to_string_pretty(&BTreeMap::from([(key, &self.climate)])).expect(EXPECT);
+        let text = toml::to_string_pretty(self).expect(EXPECT);
+        match text.strip_suffix(&section("climate")) {
+            Some(rest) => rest.to_owned() + &section("environment"),
+            None => text,
+        }
+    }
+}
+
+#[doc(hidden)]
 impl Scenario {
     /// Generates the scenario for `seed`.
     pub fn generate(seed: u64, settings: &Settings) -> Self {
@@ -258,7 +278,7 @@ impl Scenario {
     }
 
     /// Converts the plan of a live run into a scenario with a fault-free environment.
-    pub fn from_plan(plan: &Plan) -> Self {
+    pub(crate) fn from_plan(plan: &Plan) -> Self {
         let schedule = match &plan.faults {
             FaultPlan::Given(schedule) => schedule.clone(),
             FaultPlan::Drawn { seed, .. } => {
@@ -325,24 +345,10 @@ impl Scenario {
         }
     }
 
-    /// Returns the scenario as TOML.
-    pub fn to_toml(&self) -> String {
-        const EXPECT: &str = "a scenario can be serialized as TOML";
-        // Serde cannot name a field differently in TOML and JSON, so rename `climate` to
-        // `environment` in the text. It is the last field, so its tables are at the end.
-        let section =
-            |key| toml::to_string_pretty(&BTreeMap::from([(key, &self.climate)])).expect(EXPECT);
-        let text = toml::to_string_pretty(self).expect(EXPECT);
-        match text.strip_suffix(&section("climate")) {
-            Some(rest) => rest.to_owned() + &section("environment"),
-            None => text,
-        }
-    }
-
     /// Returns a scenario that describes exactly what happened in the `recorded` run. It has only
     /// the operations that were invoked. Its faults have times and name the nodes that they
     /// affected, unless that would change the run.
-    pub fn resolved(&self, recorded: &Recorded) -> Self {
+    pub(crate) fn resolved(&self, recorded: &Recorded) -> Self {
         let operations = self.operations.operations();
         let begun = recorded.begun.iter().map(|index| operations[*index].clone()).collect();
         let pool = self.operations.pool();
@@ -378,7 +384,7 @@ impl Scenario {
         let guarantees =
             requested.map(|requested| requested.with_default_clocks(&profile.guarantees));
         Plan {
-            version: rashomon_harness::version::current().into(),
+            version: version::current().into(),
             store: Tuning::split(&self.store).0.to_owned(),
             bug: self.bug.clone(),
             expected: guarantees.is_some(),

@@ -3,11 +3,11 @@
 //! Users construct [`Scenario`]s, so the choice cannot be a new field. It is a suffix of the store's
 //! name, as in `raft:reads=lease@default`.
 
-use rashomon_harness::streams::{Stream, stream};
-use rashomon_stores::catalogue::Store;
-use rashomon_stores::raft::Election;
-use rashomon_stores::tuning::random_election_timeouts;
-use rashomon_systems::builtin::parse_store;
+use rashomon_harness::internal::plan::streams::{Stream, stream};
+use rashomon_stores::internal::catalogue::Store;
+use rashomon_stores::internal::raft::settings::Election;
+use rashomon_stores::internal::tuning::random_election_timeouts;
+use rashomon_systems::internal::builtin::system::parse_store;
 
 use super::Scenario;
 
@@ -16,7 +16,6 @@ pub(crate) const SYNCHRONISED: &str = "@synchronised";
 
 /// The source of a built-in store's timeouts, quorums and limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub enum Tuning {
     /// The settings of a live run. As on one machine, the nodes' clocks agree at the start.
     Default,
@@ -62,7 +61,6 @@ impl Scenario {
     }
 
     /// Returns whether the seed overrides election timeouts that the store's name gives.
-    #[doc(hidden)]
     pub fn ignores_election(&self) -> bool {
         given_election(Tuning::split(&self.store).0).is_some_and(|given| given != self.election())
     }

@@ -5,7 +5,8 @@
 //! text is recorded in the history as it is, and the checker reports it as a value that was never
 //! written.
 
-use rashomon_stores::kv::{Key, Op, Output, Step, Value};
+use rashomon_stores::internal::kv::transaction::Step;
+use rashomon_stores::kv::{Key, Op, Output, Value};
 use rashomon_stores::replica::Request;
 use serde::{Deserialize, Serialize};
 
@@ -13,7 +14,6 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
-#[doc(hidden)]
 pub enum Values {
     /// Integers, exactly as in the history.
     #[default]

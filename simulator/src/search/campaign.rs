@@ -1,19 +1,22 @@
-//! Simulates the runs of a [campaign](rashomon_harness::campaign), which keeps evidence of each.
+//! Simulates the runs of a [campaign](rashomon_harness::internal::search::campaign), which keeps evidence of each.
 
 use std::collections::BTreeMap;
 
-use rashomon_checker::history::History;
-use rashomon_harness::triage::{Evidence, Simulation};
+use rashomon_checker::History;
+use rashomon_harness::internal::search::triage::evidence::Evidence;
+use rashomon_harness::internal::search::triage::simulation::Simulation;
 
 use super::checkpoints::{Checkpoints, Times};
+use crate::scenario::Scenario;
+use crate::settings::Settings;
 use crate::system::{Simulated, Stores};
-use crate::verdict::{CheckedRun, SeedError, check_recorded};
-use crate::{Scenario, Settings};
+use crate::verdict::check::check_recorded;
+use crate::verdict::{CheckedRun, SeedError};
 
 /// Recording and checking one event of a history costs about as much as simulating this many.
 const HISTORY_EVENT_WORK: u64 = 8;
 
-/// Runs `seed` like [`run_seed`](crate::verdict::run_seed), and also returns the run's evidence.
+/// Runs `seed` like [`run_seed`](crate::verdict::check::run_seed), and also returns the run's evidence.
 ///
 /// # Errors
 /// If the seed cannot be simulated or checked.

@@ -10,13 +10,14 @@ use std::any::Any;
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use rashomon_harness::run::nanoseconds;
-use rashomon_harness::script::Script;
-use rashomon_harness::triage::Breach;
+use rashomon_checker::internal::common::sort::by_key;
+use rashomon_harness::internal::run::machine::nanoseconds;
+use rashomon_harness::internal::search::triage::simulation::Breach;
+use rashomon_harness::internal::workload::script::Script;
 use rashomon_nemesis::Schedule;
 
-use crate::Scenario;
 use crate::faults::churn;
+use crate::scenario::Scenario;
 
 /// Maximum number of checkpoints. A scenario is tried with several seeds, and each needs its own.
 const MAX_CHECKPOINTS: usize = 16;
@@ -56,7 +57,7 @@ pub(crate) struct Times {
 
 impl Checkpoints {
     /// Creates an empty set of checkpoints for scenarios that share a prefix with `base`.
-    pub fn new(base: Scenario) -> Self {
+    pub(crate) fn new(base: Scenario) -> Self {
         let (times, saved) = (Times::default(), VecDeque::new());
         Checkpoints { base, skipped: 0, times, is_saving: true, saved }
     }
@@ -75,7 +76,7 @@ impl Checkpoints {
     fn latest_usable_checkpoint(&self, scenario: &Scenario) -> Option<&Checkpoint> {
         let mut candidates: Vec<_> =
             self.saved.iter().filter(|saved| saved.scenario.seed == scenario.seed).collect();
-        rashomon_checker::sort::by_key(&mut candidates, |saved| saved.at);
+        by_key(&mut candidates, |saved| saved.at);
         candidates.into_iter().rfind(|saved| saved.at <= divergence_time(&saved.scenario, scenario))
     }
 

@@ -3,10 +3,13 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use rashomon_harness::script::{Planned, Script};
-use rashomon_nemesis::{Fault, Node, NodeSet, Partition, Pick, Step};
+use rashomon_harness::internal::workload::script::{Planned, Script};
+use rashomon_nemesis::Node;
+use rashomon_nemesis::internal::language::fault::{Fault, Partition};
+use rashomon_nemesis::internal::language::nodes::{NodeSet, Pick};
+use rashomon_nemesis::internal::language::schedule::Step;
 
-use crate::Scenario;
+use crate::scenario::Scenario;
 
 pub(super) fn operations(scenario: &Scenario) -> &[Planned] {
     scenario.operations.operations()

@@ -10,22 +10,27 @@ use std::ops::ControlFlow::{Break, Continue};
 use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
+use rashomon_checker::VerdictKind;
+use rashomon_checker::internal::verdict::guarantees::{self, Row};
+use rashomon_harness::internal::judge::signature::Signature;
+use rashomon_harness::internal::run::fault_log::CRASH;
+use rashomon_harness::internal::search::campaign::survey::Survey;
+use rashomon_harness::internal::search::pool;
+use rashomon_harness::internal::search::triage::evidence::Line;
+use rashomon_harness::internal::search::triage::record::{Cell, Record};
 use serde::{Deserialize, Serialize};
 
 use super::checkpoints::Times;
+use crate::output::recorded::RecordOptions;
+use crate::settings::Settings;
 use crate::system::{Simulated, Stores};
-use crate::verdict::{CheckedRun, SeedError, run_system_seed};
-use crate::{FaultStats, RecordOptions, Settings, Traffic};
-use rashomon_harness::campaign::{Cell, Record, Signature, Survey};
-use rashomon_harness::guarantees::{self, Row};
-use rashomon_harness::pool;
-use rashomon_harness::results::VerdictKind;
-use rashomon_harness::run::fault_log::CRASH;
-use rashomon_harness::triage::Line;
+use crate::verdict::check::run_system_seed;
+use crate::verdict::{CheckedRun, SeedError};
+use crate::world::fault_stats::FaultStats;
+use crate::world::network::Traffic;
 
 /// Test coverage, summed over seeds.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct Coverage {
     /// Number of seeds run.
     pub seeds: u64,
@@ -145,7 +150,7 @@ pub struct Exploration {
 
 impl Exploration {
     /// Adds a run, identified by `number`: its seed, or its position in a search.
-    pub fn add(&mut self, number: u64, run: CheckedRun) {
+    fn add(&mut self, number: u64, run: CheckedRun) {
         let results = &run.judged.results;
         self.coverage.add(Coverage::of(&run));
         match results.verdict {
@@ -211,7 +216,6 @@ pub fn explore_system(
 ///
 /// # Errors
 /// See [`explore`].
-#[doc(hidden)]
 pub fn explore_and_survey(
     settings: &Settings,
     seeds: RangeInclusive<u64>,
@@ -290,8 +294,11 @@ mod tests {
     use rashomon_harness::system::Profile;
 
     use super::*;
+    use crate::output::recorded::{RecordOptions, Recorded};
+    use crate::scenario::Scenario;
+    use crate::settings::Settings;
     use crate::system::SimError;
-    use crate::{Recorded, Scenario};
+    use crate::verdict::check::run_system_seed;
 
     /// The built-in stores, except that simulating fails for the given seed and all higher ones.
     struct FailsFromSeed(u64);

@@ -1,23 +1,26 @@
-//! Simulates the runs of a [hunt](rashomon_harness::hunt) of a built-in store.
+//! Simulates the runs of a [hunt](rashomon_harness::internal::search::hunt) of a built-in store.
 //!
 //! A hunt sees only what it would see of another program: the history, the nodes' status and their
 //! crashes. Invariants are not checked, and the environment has no faults of its own.
 
 use rand::RngExt;
+use rashomon_harness::internal::plan::streams::{Stream, stream};
+use rashomon_harness::internal::workload::script::Script;
 use rashomon_harness::plan::Plan;
-use rashomon_harness::script::Script;
-use rashomon_harness::streams::{Stream, stream};
 use rashomon_nemesis::FaultKinds;
-use rashomon_stores::catalogue::Store;
-use rashomon_stores::raft::Settings;
-use rashomon_stores::tuning::random_election_timeouts;
-use rashomon_systems::builtin::parse_store;
+use rashomon_stores::internal::catalogue::Store;
+use rashomon_stores::internal::raft::settings::Settings;
+use rashomon_stores::internal::tuning::random_election_timeouts;
+use rashomon_systems::internal::builtin::system::parse_store;
 
+use crate::output::recorded::RecordOptions;
+use crate::scenario::Scenario;
 use crate::scenario::choices::vary_clients;
 use crate::scenario::environment::Environment;
+use crate::scenario::tuning::Tuning;
 use crate::system::StoresWithoutInvariants;
-use crate::verdict::{CheckedRun, SeedError, run_scenario};
-use crate::{RecordOptions, Scenario, Tuning};
+use crate::verdict::check::run_scenario;
+use crate::verdict::{CheckedRun, SeedError};
 
 /// The highest rate that is simulated, in operations per second. A higher one would cost real time
 /// but no cluster time.

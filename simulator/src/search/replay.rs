@@ -8,16 +8,22 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
-use rashomon_checker::verdict::{Finding, FindingKind};
-use rashomon_harness::campaign::Signature;
-use rashomon_harness::results::{Results, VerdictKind};
+use rashomon_checker::VerdictKind;
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
+use rashomon_harness::internal::judge::signature::Signature;
+use rashomon_harness::internal::run_files::version;
+use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
 
-use crate::scenario::ScenarioFile;
+use crate::output::recorded::RecordOptions;
+use crate::scenario::Scenario;
+use crate::scenario::file::ScenarioFile;
 use crate::search::shrink::Symptom;
-use crate::verdict::{CheckedRun, SeedError, run_scenario, write_history};
+use crate::system::Simulated;
+use crate::verdict::check::run_scenario;
+use crate::verdict::write::write_history;
+use crate::verdict::{CheckedRun, SeedError};
 use crate::world::crashes::without_environment_crashes;
-use crate::{RecordOptions, Scenario, Simulated};
 
 /// The search for a stored violation ends after this many seeds or `EVENTS_MAX` simulated events,
 /// which takes a few seconds.
@@ -74,7 +80,7 @@ impl Stored {
     /// The outcome is empty unless another version wrote the file and the scenario has a planted
     /// bug. Any other scenario may pass legitimately, because it was edited or the store was fixed.
     pub fn of_file(file: &ScenarioFile, path: &Path) -> Self {
-        let is_current = file.version.as_deref() == Some(rashomon_harness::version::current());
+        let is_current = file.version.as_deref() == Some(version::current());
         if is_current || file.scenario.bug.is_none() {
             return Stored::default();
         }

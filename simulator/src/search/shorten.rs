@@ -8,8 +8,12 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use rashomon_harness::triage::Evidence;
-use rashomon_nemesis::{Fault, FaultKind, Node, Pick, Schedule, Step, TextDuration};
+use rashomon_harness::internal::search::triage::evidence::Evidence;
+use rashomon_nemesis::internal::language::fault::Fault;
+use rashomon_nemesis::internal::language::nodes::Pick;
+use rashomon_nemesis::internal::language::schedule::Step;
+use rashomon_nemesis::internal::language::syntax::TextDuration;
+use rashomon_nemesis::{FaultKind, Node, Schedule};
 
 use super::checkpoints::Times;
 use super::edits::{
@@ -17,9 +21,10 @@ use super::edits::{
     with_rounded_times, with_steps,
 };
 use super::shrink::{Limits, Shrinker, Symptom};
-use crate::Scenario;
 use crate::faults::random_faults::RandomFault;
-use crate::scenario::environment::{Chance, Environment, Latency};
+use crate::scenario::Scenario;
+use crate::scenario::environment::Environment;
+use crate::scenario::environment::distributions::{Chance, Latency};
 use crate::system::Stores;
 use crate::verdict::CheckedRun;
 

@@ -10,7 +10,9 @@ use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use rashomon_checker::explain::Cause;
+use rashomon_checker::internal::model::cause::Cause;
+use rashomon_checker::internal::verdict::guarantees::LINEARIZABLE;
+use rashomon_harness::internal::workload::script::Planned;
 use rashomon_nemesis::Node;
 use serde::Serialize;
 
@@ -20,17 +22,18 @@ use super::edits::{
     with_rounded_times, with_steps, without_node,
 };
 use crate::faults::random_faults::RandomFault;
-use crate::scenario::environment::{Chance, Environment};
-use crate::scenario::tuning::SYNCHRONISED;
+use crate::output::recorded::RecordOptions;
+use crate::scenario::Scenario;
+use crate::scenario::environment::Environment;
+use crate::scenario::environment::distributions::Chance;
+use crate::scenario::tuning::{SYNCHRONISED, Tuning};
+use crate::scenario::value_encoding::Values;
 use crate::system::Simulated;
-use crate::verdict::{CheckedRun, SeedError, check_recorded, run_scenario};
-use crate::{RecordOptions, Scenario, Tuning, Values};
-use rashomon_harness::guarantees::LINEARIZABLE;
-use rashomon_harness::script::Planned;
+use crate::verdict::check::{check_recorded, run_scenario};
+use crate::verdict::{CheckedRun, SeedError};
 
 /// The kind of violation that a run shows.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub enum Symptom {
     /// The history is not linearizable, with this cause.
     Anomaly(Cause),
@@ -110,7 +113,7 @@ pub struct Shrunk {
     /// The violation that the smallest scenario still shows.
     pub symptom: Symptom,
     /// Size of the original scenario, counting only the operations and faults that were executed
-    /// (see [`Scenario::resolved`]).
+    /// (see `Scenario::resolved`).
     pub from: Size,
     /// Number of scenarios that were run.
     pub tries: usize,
@@ -135,7 +138,6 @@ pub fn shrink(
 ///
 /// # Errors
 /// If the original scenario cannot be run or checked.
-#[doc(hidden)]
 pub fn shrink_until(
     system: &dyn Simulated,
     scenario: Scenario,

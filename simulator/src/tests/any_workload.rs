@@ -2,15 +2,25 @@
 
 use std::collections::BTreeSet;
 
+use rashomon_checker::VerdictKind;
+use rashomon_harness::plan::WorkloadName;
+
 use super::*;
-use crate::{Choices, Values};
+use crate::output::recorded::RecordOptions;
+use crate::scenario::Scenario;
+use crate::scenario::choices::Choices;
+use crate::scenario::environment::kinds::supported_kinds;
+use crate::scenario::value_encoding::Values;
+use crate::settings::Settings;
+use crate::system::Stores;
+use crate::verdict::check::run_seed;
 
 pub(super) fn any_settings(store: &str, bug: Option<&str>) -> Settings {
     let profile = profile(store, if store == "single" { 1 } else { 5 });
     let defaults = settings(WorkloadName::default(), "all", bug);
     Settings {
         choices: Choices::new(store, None, None, None),
-        nemesis: crate::scenario::environment::supported_kinds(defaults.nemesis.clone(), &profile)
+        nemesis: supported_kinds(defaults.nemesis.clone(), &profile)
             .expect("the store supports some faults"),
         time_limit: Duration::from_secs(3),
         profile,

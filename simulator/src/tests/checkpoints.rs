@@ -2,12 +2,16 @@
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use rashomon_harness::script::{Planned, Script};
-use rashomon_nemesis::{Schedule, Step};
+use rashomon_harness::internal::workload::script::{Planned, Script};
+use rashomon_nemesis::Schedule;
+use rashomon_nemesis::internal::language::schedule::Step;
 
 use super::any_workload::any_settings;
 use super::*;
+use crate::output::recorded::RecordOptions;
+use crate::scenario::Scenario;
 use crate::search::checkpoints::Checkpoints;
+use crate::system::Stores;
 
 /// Returns the scenario with some steps or operations removed, or with an earlier time limit.
 fn randomly_reduced(scenario: &Scenario, rng: &mut ChaCha8Rng) -> Scenario {

@@ -3,19 +3,24 @@
 
 use std::collections::BTreeMap;
 
-use rashomon_checker::consistency::MISMATCH;
-use rashomon_checker::history::{Event, EventType, Process, Value};
-use rashomon_harness::guarantees::Status;
-use rashomon_stores::catalogue::{BugSymptom, Mutant, Store};
-use rashomon_stores::eventual::{Eventual, Note, Options, mutants};
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::consistency::objects::MISMATCH;
+use rashomon_checker::internal::history::event::{Event, EventType, Process};
+use rashomon_checker::internal::verdict::guarantees::Status;
+use rashomon_stores::internal::catalogue::{BugSymptom, Mutant, Store};
+use rashomon_stores::internal::eventual::events::Note;
+use rashomon_stores::internal::eventual::{Eventual, Options, mutants};
 use rashomon_stores::replica::{NodeId, Replica};
 use rashomon_stores::witness::{InvariantChecker, InvariantViolation, NoInvariants};
 
 use super::{explore_seeds, profile, seeds, settings, workload};
 use crate::faults::random_faults::RandomFault;
-use crate::system::StoresWithoutInvariants;
-use crate::verdict::{CheckedRun, run_scenario, run_seed};
-use crate::{RecordOptions, Scenario, Settings, Simulated, Stores, Subject};
+use crate::output::recorded::RecordOptions;
+use crate::scenario::Scenario;
+use crate::settings::Settings;
+use crate::system::{Simulated, Stores, StoresWithoutInvariants, Subject};
+use crate::verdict::CheckedRun;
+use crate::verdict::check::{run_scenario, run_seed};
 
 #[test]
 fn bit_rot_never_destroys_a_node_that_a_quorum_needs() {

@@ -15,21 +15,26 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
-use rashomon_checker::history::{Event, EventType, Process};
+use rashomon_checker::VerdictKind;
+use rashomon_checker::internal::history::event::{Event, EventType, Process};
+use rashomon_harness::internal::judge::check::{Scope, judge_events};
+use rashomon_harness::plan::WorkloadName;
+use rashomon_harness::system::Profile;
 use rashomon_stores::replica::{
     Effects, Input, NodeId, RecoverError, Replica, Role, Setup, Slot, Status, Time, Write,
 };
+use rashomon_stores::witness::{InvariantChecker, InvariantViolation, NoInvariants};
 
 use super::run::Run;
-use super::verdict::{CheckedRun, run_scenario, run_seed, write_history};
-use super::{RecordOptions, Scenario, Settings, Simulated, Stores, Subject};
+use super::verdict::CheckedRun;
+use crate::output::recorded::RecordOptions;
+use crate::scenario::Scenario;
 use crate::search::explore::{Exploration, ExploreOptions, explore, explore_system};
 use crate::search::shrink::{Size, Symptom, shrink};
-use rashomon_harness::judge::{Scope, judge_events};
-use rashomon_harness::results::VerdictKind;
-use rashomon_harness::system::Profile;
-use rashomon_harness::workload::WorkloadName;
-use rashomon_stores::witness::{InvariantChecker, InvariantViolation, NoInvariants};
+use crate::settings::Settings;
+use crate::system::{Simulated, Stores, Subject};
+use crate::verdict::check::{run_scenario, run_seed};
+use crate::verdict::write::write_history;
 
 /// Returns the number of seeds to run: `all` in the slow tier, and otherwise a third of that.
 const fn seeds(all: u64) -> u64 {

@@ -2,12 +2,14 @@
 
 use std::time::Duration;
 
-use rashomon_checker::history::{Event, EventType};
+use rashomon_checker::internal::history::event::{Event, EventType};
 
 use super::{settings, workload};
+use crate::output::recorded::RecordOptions;
+use crate::scenario::Scenario;
 use crate::scenario::environment::Environment;
-use crate::verdict::run_scenario;
-use crate::{RecordOptions, Scenario, Stores};
+use crate::system::Stores;
+use crate::verdict::check::run_scenario;
 
 /// Returns `true` if five Raft nodes acknowledge a write between 5 s and 8 s under `schedule`.
 fn accepts_writes_later(schedule: &str) -> bool {

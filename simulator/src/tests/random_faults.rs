@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use rashomon_checker::VerdictKind;
 use rashomon_stores::kv::Output;
 use rashomon_stores::replica::{
     Effects, Input, NodeId, RecoverError, Replica, Request, RequestId, Setup, Slot, Status, Time,
@@ -10,12 +11,15 @@ use rashomon_stores::replica::{
 
 use super::{IdleReplica, history, settings, workload};
 use crate::faults::random_faults::{RandomFault, RandomFaults};
-use crate::scenario::InvalidScenario;
-use crate::scenario::environment::{Environment, Latency};
-use crate::verdict::{CheckedRun, run_scenario};
-use crate::world::{World, WorldEvent};
-use crate::{RecordOptions, Scenario, Stores};
-use rashomon_harness::results::VerdictKind;
+use crate::output::recorded::RecordOptions;
+use crate::scenario::environment::Environment;
+use crate::scenario::environment::distributions::Latency;
+use crate::scenario::{InvalidScenario, Scenario};
+use crate::system::Stores;
+use crate::verdict::CheckedRun;
+use crate::verdict::check::run_scenario;
+use crate::world::World;
+use crate::world::outputs::WorldEvent;
 
 /// Runs `seed` with scheduled kills and the given random faults, each with its mean interval in
 /// milliseconds.

@@ -5,17 +5,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use rashomon_stores::clock::vector::Vector;
-use rashomon_stores::eventual::message::Message;
-use rashomon_stores::eventual::{Eventual, Options};
-use rashomon_stores::observe::cut::Cut;
-use rashomon_stores::observe::trace::{Kind, read};
+use rashomon_stores::internal::clock::vector::Vector;
+use rashomon_stores::internal::eventual::message::Message;
+use rashomon_stores::internal::eventual::{Eventual, Options};
+use rashomon_stores::internal::observe::cut::Cut;
+use rashomon_stores::internal::observe::trace::{Kind, read};
 use rashomon_stores::replica::NodeId;
+use rashomon_stores::witness::{InvariantChecker, InvariantViolation, NoInvariants};
 
 use super::{profile, seeds, settings, workload};
-use crate::verdict::run_seed;
-use crate::{RecordOptions, Recorded, Scenario, Settings, Simulated, Snapshots, Subject};
-use rashomon_stores::witness::{InvariantChecker, InvariantViolation, NoInvariants};
+use crate::output::recorded::{RecordOptions, Recorded};
+use crate::output::snapshots::Snapshots;
+use crate::scenario::Scenario;
+use crate::settings::Settings;
+use crate::system::{Simulated, Subject};
+use crate::verdict::check::run_seed;
 
 const PERIODIC_SNAPSHOTS: Snapshots = Snapshots { every: Duration::from_millis(300), bug: None };
 const TRACES_AND_SNAPSHOTS: RecordOptions = RecordOptions {

@@ -1,9 +1,14 @@
 //! Tests that each isolation level holds under all faults, and that the anomalies it permits are
 //! detected.
 
-use rashomon_harness::guarantees::Status;
+use rashomon_checker::VerdictKind;
+use rashomon_checker::internal::verdict::guarantees::Status;
+use rashomon_harness::internal::judge::check::{Scope, judge_events};
 
 use super::*;
+use crate::output::recorded::RecordOptions;
+use crate::settings::Settings;
+use crate::verdict::check::run_seed;
 
 /// Returns the guarantees that the store does not claim and that at least one seed violates.
 fn violated_guarantees(store: &str, name: &str) -> BTreeSet<String> {

@@ -1,11 +1,18 @@
 //! Tests of the scenarios of `--nemesis walk`.
 
-use rashomon_checker::history::{Event, Process};
+use rashomon_checker::internal::history::event::{Event, Process};
+use rashomon_nemesis::internal::language::schedule::Step;
 use rashomon_nemesis::{FaultKind, Schedule};
 
 use super::*;
-use crate::Choices;
-use crate::scenario::environment::supported_kinds;
+use crate::faults::random_faults::RandomFault;
+use crate::output::recorded::RecordOptions;
+use crate::scenario::Scenario;
+use crate::scenario::choices::Choices;
+use crate::scenario::environment::kinds::supported_kinds;
+use crate::settings::Settings;
+use crate::system::Stores;
+use crate::verdict::check::{run_scenario, run_seed};
 
 /// Returns the settings of a campaign's default run.
 fn walk(store: &str, nodes: u16, seconds: u64) -> Settings {
@@ -48,8 +55,7 @@ fn a_scenario_is_valid_and_survives_saving_at_every_size() {
 
 #[test]
 fn faults_that_a_store_does_not_claim_to_survive_are_left_out() {
-    let is_clock_fault =
-        |step: &rashomon_nemesis::Step| FaultKind::of(&step.fault) == Some(FaultKind::Clock);
+    let is_clock_fault = |step: &Step| FaultKind::of(&step.fault) == Some(FaultKind::Clock);
     let count = |store: &str, has_fault: &dyn Fn(&Scenario) -> bool| {
         let settings = Settings { rate: 1.0, ..walk(store, 5, 3) };
         (1..=40).filter(|seed| has_fault(&Scenario::generate(*seed, &settings))).count()
@@ -57,9 +63,8 @@ fn faults_that_a_store_does_not_claim_to_survive_are_left_out() {
     let jumps = |scenario: &Scenario| scenario.schedule.steps().iter().any(is_clock_fault);
     assert_eq!(count("raft:reads=lease", &jumps), 0);
     assert!(count("raft", &jumps) > 0);
-    let loses_nodes = |scenario: &Scenario| {
-        scenario.climate.every.interval(crate::random_faults::RandomFault::BitRot).is_some()
-    };
+    let loses_nodes =
+        |scenario: &Scenario| scenario.climate.every.interval(RandomFault::BitRot).is_some();
     assert_eq!(count("eventual:r=5,w=5", &loses_nodes), 0);
     assert!(count("raft", &loses_nodes) > 0);
 }

@@ -1,24 +1,27 @@
-//! Simulated clients. They share the retry logic of live clients ([`rashomon_harness::retry`]),
+//! Simulated clients. They share the retry logic of live clients ([`retry`](rashomon_harness::internal::retry)),
 //! but exchange requests and responses as values instead of over HTTP.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rashomon_checker::consistency::MISMATCH;
 use rashomon_checker::history::Value;
+use rashomon_checker::internal::consistency::objects::MISMATCH;
+use rashomon_harness::embedded::Attempt;
+use rashomon_harness::internal::retry::{Next, RetryState};
+use rashomon_harness::internal::run::clients::Worker;
 use rashomon_harness::operation::Operation;
-use rashomon_harness::retry::{Attempt, Next, RetryState};
-use rashomon_harness::run::Worker;
 use rashomon_nemesis::Node;
-use rashomon_stores::kv::{self, Output, Rejection, Session};
+use rashomon_stores::internal::kv::context::Context;
+use rashomon_stores::internal::kv::session::Session;
+use rashomon_stores::kv::{self, Output, Rejection};
 use rashomon_stores::replica::{Refusal, Request as StoreRequest, RequestId};
-use rashomon_systems::builtin::request::{history_value, key, request};
-use rashomon_systems::builtin::transactions;
+use rashomon_systems::internal::builtin::request::{history_value, key, request};
+use rashomon_systems::internal::builtin::transactions;
 
-use super::Response;
-use crate::Values;
+use super::outputs::Response;
 use crate::scenario::NODES_MAX;
+use crate::scenario::value_encoding::Values;
 
 /// A simulated client.
 #[derive(Clone, Debug)]
@@ -37,7 +40,7 @@ pub(crate) struct Client {
     /// The pending operation.
     pub(crate) operation: Option<PendingOperation>,
     /// The causal context of each key, for stores that return one.
-    contexts: BTreeMap<kv::Key, kv::Context>,
+    contexts: BTreeMap<kv::Key, Context>,
     /// The client's session ID, which the store uses to deduplicate writes.
     session: Arc<str>,
     options: ClientOptions,
@@ -73,7 +76,7 @@ pub(crate) struct PendingOperation {
     retry: RetryState,
     values: Values,
     /// The causal context that the store returned for the key, if any.
-    returned_context: Option<kv::Context>,
+    returned_context: Option<Context>,
 }
 
 impl Client {
@@ -218,7 +221,9 @@ fn classify_output(output: Output, spec: &Operation) -> Attempt {
 
 #[cfg(test)]
 mod tests {
+    use rashomon_harness::internal::run::clients::Worker;
     use rashomon_harness::operation::Outcome;
+    use rashomon_nemesis::Node;
     use rashomon_stores::kv::Command;
     use rashomon_stores::replica::NodeId;
 

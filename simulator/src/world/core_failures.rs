@@ -117,7 +117,7 @@ mod tests {
     use std::process::Command;
     use std::{env, thread};
 
-    use rashomon_harness::results::VerdictKind;
+    use rashomon_checker::VerdictKind;
     use rashomon_stores::kv;
     use rashomon_stores::replica::{
         RecoverError, Request, RequestId, Role, Setup, Slot, Status, Time,
@@ -125,11 +125,13 @@ mod tests {
     use rashomon_stores::witness::NoInvariants;
 
     use super::*;
+    use crate::output::recorded::RecordOptions;
     use crate::run::panic_guard;
     use crate::scenario::environment::Environment;
-    use crate::verdict::run_scenario;
-    use crate::world::{World, WorldEvent};
-    use crate::{RecordOptions, Subject};
+    use crate::system::Subject;
+    use crate::verdict::check::run_scenario;
+    use crate::world::World;
+    use crate::world::outputs::WorldEvent;
 
     /// The way in which a test node loops after a client request.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,9 +1,9 @@
 //! Records the crashes that no step of the schedule asked for.
 
-use rashomon_checker::history::Event;
-use rashomon_harness::facts::DISCARDED_NOTHING;
-use rashomon_harness::figures::many;
-use rashomon_harness::run::fault_log::{self, BACKGROUND_IDS, CRASH};
+use rashomon_checker::internal::history::event::Event;
+use rashomon_harness::internal::facts::faults::DISCARDED_NOTHING;
+use rashomon_harness::internal::run::fault_log::{self, BACKGROUND_IDS, CRASH};
+use rashomon_harness::internal::text::figures::many;
 use rashomon_stores::replica::{NodeId, Replica};
 
 use super::{World, node_index};
@@ -57,7 +57,6 @@ impl<R: Replica, W> World<R, W> {
 }
 
 /// Returns `events` as a release that did not record the environment's crashes wrote them.
-#[doc(hidden)]
 pub fn without_environment_crashes(events: &[Event]) -> Vec<Event> {
     let is_kept = |event: &&Event| fault_log::fault_id(event).is_none_or(|id| id <= BACKGROUND_IDS);
     let kept = events.iter().filter(is_kept).zip(0..);

@@ -1,9 +1,9 @@
 //! The events in the simulated world's queue.
 
-use rashomon_stores::observe::snapshot::Marker;
+use rashomon_stores::internal::observe::snapshot::Marker;
 use rashomon_stores::replica::{NodeId, Replica, Request, RequestId, Ticket};
 
-use super::Response;
+use super::outputs::Response;
 use crate::faults::random_faults::RandomFault;
 use crate::world::network::Packet;
 

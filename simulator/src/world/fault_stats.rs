@@ -4,7 +4,6 @@ use serde::{Deserialize, Serialize};
 
 /// Counts of the node faults in a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct FaultStats {
     /// Number of crashes.
     pub crashes: u64,

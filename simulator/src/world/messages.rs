@@ -1,15 +1,14 @@
 //! Records the messages between nodes, including lost ones, so that a report can show what led to a
 //! violation.
 
-use rashomon_checker::text::truncate_with_ellipsis;
-use rashomon_harness::results::{DeliveryStatus, MessageLine};
+use rashomon_checker::internal::common::text::truncate_with_ellipsis;
+use rashomon_harness::internal::results::messages::{DeliveryStatus, MessageLine};
 use rashomon_stores::replica::{NodeId, Replica};
 
 use super::World;
 
 /// A time interval, in nanoseconds since the start of the run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct TimeRange {
     /// Start of the interval, inclusive.
     pub from_ns: u64,

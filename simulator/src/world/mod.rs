@@ -7,55 +7,56 @@
 //! FoundationDB's simulation (Zhou et al., SIGMOD 2021) and discrete-event simulation in general.
 
 pub(crate) mod client;
-pub(crate) mod clock;
+mod clock;
 mod core_failures;
-pub(crate) mod crashes;
-pub(crate) mod disk;
+pub mod crashes;
+mod disk;
 mod event;
-pub(crate) mod event_queue;
-mod fault_stats;
+mod event_queue;
+pub(crate) mod fault_stats;
 mod invariants;
-mod messages;
+pub(crate) mod messages;
 pub(crate) mod network;
 mod node_faults;
-mod observers;
-mod outputs;
-mod random_faults;
+pub(crate) mod observers;
+pub(crate) mod outputs;
+pub(crate) mod random_faults;
 
 use std::collections::VecDeque;
 
-use crashes::Crash;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
-use rashomon_harness::results::DeliveryStatus;
-use rashomon_harness::run::recorder::Entry;
-use rashomon_harness::streams::{Stream, stream};
+use rashomon_harness::internal::plan::streams::{Stream, stream};
+use rashomon_harness::internal::results::messages::DeliveryStatus;
+use rashomon_harness::internal::run::entry::Entry;
 use rashomon_nemesis::{Grudge, LinkFault, Part};
-use rashomon_stores::observe::Observer;
+use rashomon_stores::internal::observe::Observer;
+use rashomon_stores::internal::replica::durability_gate::Gate;
+use rashomon_stores::internal::witness::promise::Promise;
 use rashomon_stores::replica::{
-    Effect, Effects, Gate, Input, NodeId, Replica, Request, RequestId, Setup, Ticket, Time,
+    Effect, Effects, Input, NodeId, Replica, Request, RequestId, Setup, Ticket, Time,
 };
+use rashomon_stores::witness::InvariantViolation;
 
 use crate::faults::random_faults::RandomFault;
 use crate::output::event_log::EventLog;
 use crate::run::panic_guard::{self, guarded_for_node};
-use crate::scenario::environment::{Chance, Environment};
+use crate::scenario::environment::Environment;
+use crate::scenario::environment::distributions::Chance;
 use clock::Clock;
 use core_failures::{InputKind, LivelockDetector};
+use crashes::Crash;
 use disk::Disk;
 use event::Event;
 use event_queue::{EventQueue, SlotIndex};
-pub use fault_stats::FaultStats;
+use fault_stats::FaultStats;
 use invariants::ReadStage;
-pub(super) use messages::MessageRecorder;
-pub use messages::TimeRange;
+use messages::MessageRecorder;
 use network::{Delivery, Network, Packet, Traffic};
 use node_faults::ScheduledFaults;
-pub(super) use observers::ObserverOptions;
-pub(super) use outputs::{Response, WorldEvent};
-use random_faults::random_drift;
-pub(super) use random_faults::{FaultChange, FaultEvent};
-use rashomon_stores::witness::{InvariantViolation, Promise};
+use observers::ObserverOptions;
+use outputs::{Response, WorldEvent};
+use random_faults::{FaultEvent, random_drift};
 
 #[derive(Clone, Debug)]
 struct SimulatedNode<R: Replica> {

@@ -1,17 +1,18 @@
 //! Attaches an observer to each node. An observer records the node's events and takes part in
-//! distributed snapshots; see [`rashomon_stores::observe`]. It affects neither the events of a run
+//! distributed snapshots; see [`observe`](rashomon_stores::internal::observe). It affects neither the events of a run
 //! nor its random numbers.
 
 use std::time::Duration;
 
 use rand::RngExt;
-use rashomon_stores::observe::Observer;
-use rashomon_stores::observe::mutants::Bug;
-use rashomon_stores::observe::snapshot::{Marker, Part, SnapshotOptions, View};
-use rashomon_stores::observe::trace::Tracer;
+use rashomon_stores::internal::observe::Observer;
+use rashomon_stores::internal::observe::mutants::Bug;
+use rashomon_stores::internal::observe::snapshot::{Marker, Part, SnapshotOptions, View};
+use rashomon_stores::internal::observe::trace::Tracer;
 use rashomon_stores::replica::{NodeId, Replica, Time};
 
-use super::{Event, World, node_index};
+use super::event::Event;
+use super::{World, node_index};
 
 /// Time after which a distributed snapshot treats an undelivered message as lost: the longest
 /// random delay, plus a margin.

@@ -3,12 +3,15 @@
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use rashomon_stores::replica::{NodeId, Replica};
+use rashomon_stores::witness::InvariantViolation;
 
 use super::crashes::CrashCause;
-use super::{DiskCorruption, Event, World, WorldEvent, node_index};
+use super::event::Event;
+use super::outputs::WorldEvent;
+use super::{DiskCorruption, World, node_index};
 use crate::faults::random_faults::RandomFault;
-use crate::scenario::environment::{Chance, Environment};
-use rashomon_stores::witness::InvariantViolation;
+use crate::scenario::environment::Environment;
+use crate::scenario::environment::distributions::Chance;
 
 const MILLISECOND: u64 = 1_000_000;
 /// Maximum duration of a clock strobe, in nanoseconds.

@@ -7,18 +7,21 @@ use std::path::{self, Path, PathBuf};
 use std::{env, fs};
 
 use clap::Args;
+use rashomon_campaign::internal::options::RecoveryTimeout;
 use rashomon_checker::consistency::Clocks;
-use rashomon_harness::plan::{Capabilities, PlanFile, PlanFileError};
+use rashomon_checker::internal::common::text::one_line;
+use rashomon_harness::internal::plan::capabilities::Capabilities;
+use rashomon_harness::internal::plan::file::{PlanFile, PlanFileError};
+use rashomon_harness::internal::run_files::inputs::restoring::{RestoreOptions, restore_with};
+use rashomon_harness::plan::WorkloadName;
 use rashomon_harness::results::Results;
-use rashomon_harness::run::inputs::{self, RestoreOptions};
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_harness::workload::WorkloadName;
-use rashomon_simulator::replay::Stored;
+use rashomon_simulator::internal::search::replay::Stored;
 
 use self::repeat::repeat_until_violation;
-use super::shared::live_run::{LiveRunOptions, RecoveryTimeout, execute_plan};
+use super::shared::live_run::{LiveRunOptions, execute_plan};
 use super::shared::system::{SelectedStore, change_directory, enter_sandbox};
-use super::{fail, one_line, print_error, sim};
+use super::{fail, print_error, sim};
 use crate::exit::Exit;
 
 /// Name of the file from which a simulated run is replayed.
@@ -233,7 +236,7 @@ fn read_plan_with(
     if let Some(run) = run {
         require_selectable_store(run)?;
         options.unpack_in = Some(out.clone());
-        let restored = inputs::restore_with(run, &stored.plan.store, &options)?;
+        let restored = restore_with(run, &stored.plan.store, &options)?;
         if !restored.missing_binaries.is_empty() {
             let missing = restored.missing_binaries.join("\n  ");
             return Err(format!("the run needs a file that it does not contain: {missing}").into());

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use rashomon_harness::figures::many;
+use rashomon_harness::internal::text::figures::many;
+use rashomon_harness::internal::text::text_file;
 use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_harness::text_file;
 
 use crate::exit::Exit;
 

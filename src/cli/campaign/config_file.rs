@@ -6,10 +6,11 @@ use std::ffi::OsString;
 use std::path::Path;
 
 use clap::Arg;
-use rashomon_harness::text_file;
+use rashomon_campaign::internal::options;
+use rashomon_campaign::internal::runner::Failure;
+use rashomon_harness::internal::text::text_file;
 use toml::de::{DeTable, DeValue};
 
-use super::Failure;
 use crate::cli::{definition, first_line};
 
 /// The options that select runs. Without one, an empty file is probably a mistake.
@@ -24,7 +25,7 @@ pub(in crate::cli) fn add_options(
 ) -> Result<(), Failure> {
     let is_given = |id: &&str| given.iter().any(|option| option.get_id() == id);
     let given: Vec<&str> = given.iter().map(|option| option.get_id().as_str()).collect();
-    let is_overridden = |id: &str| rashomon_campaign::options::is_overridden(id, &given);
+    let is_overridden = |id: &str| options::is_overridden(id, &given);
     let name = file.display();
     if file.is_dir() {
         return Err(format!(

@@ -2,10 +2,10 @@
 
 use std::io;
 
+use rashomon_campaign::internal::runner::{Environment, Observer};
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
 
-use crate::campaign_runner::{Environment, Observer};
 use crate::cli::shared::signals::Signals;
 use crate::exit::Exit;
 use crate::simulated_runs::simulate_plan;

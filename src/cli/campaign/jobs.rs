@@ -2,16 +2,20 @@
 
 use std::path::Path;
 
-use rashomon_harness::campaign::{Cell, Loaded, Part};
-use rashomon_harness::plan::{Nemesis, Plan};
-use rashomon_nemesis::FaultPlan;
-use rashomon_simulator::WALK;
-
-use super::{CampaignArguments, Failure};
-use crate::campaign_runner::jobs::{
+use rashomon_campaign::internal::runner::Failure;
+use rashomon_campaign::internal::runner::jobs::{
     ALL_FAULTS, Job, JobKind, NO_FAULTS, Rejected, SCHEDULE, build_live_run_plan,
     has_all_faults_by_default, name_of_faults, needs_disks, skip_rejected,
 };
+use rashomon_harness::internal::plan::request::Nemesis;
+use rashomon_harness::internal::search::campaign::log::Loaded;
+use rashomon_harness::internal::search::campaign::plan::Part;
+use rashomon_harness::internal::search::triage::record::Cell;
+use rashomon_harness::plan::Plan;
+use rashomon_nemesis::FaultPlan;
+use rashomon_simulator::internal::faults::walk::WALK;
+
+use super::CampaignArguments;
 use crate::cli::run_options::RunOptions;
 use crate::cli::shared::system::{self, SelectedStore};
 use crate::exit::Exit;
@@ -184,6 +188,9 @@ fn pair_stores_with_bugs(
 
 #[cfg(test)]
 mod tests {
+    use rashomon_campaign::internal::runner::jobs::Job;
+    use rashomon_harness::internal::search::campaign::plan::Part;
+
     use super::*;
     use crate::cli::{Command, first_line, parse};
 

@@ -1,10 +1,10 @@
 //! `rashomon campaign`: executes many runs and summarises them in one verdict.
 
-pub(super) mod config_file;
-pub(super) mod interrupts;
+pub(crate) mod config_file;
+pub(crate) mod interrupts;
 mod jobs;
-pub(super) mod output;
-pub(super) mod pages;
+pub(crate) mod output;
+pub(crate) mod pages;
 mod progress;
 
 use std::num::NonZeroU16;
@@ -12,23 +12,29 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use clap::Args;
-use rashomon_harness::campaign::{Ending, Loaded, LogError, Shard, Triaged};
+use rashomon_campaign::internal::options::repeatable;
+use rashomon_campaign::internal::output::OutputKind;
+use rashomon_campaign::internal::runner::Failure;
+use rashomon_campaign::internal::runner::campaign::{Campaign, CampaignResult, CampaignSettings};
+use rashomon_campaign::internal::runner::stored::Stored;
+use rashomon_checker::internal::common::text::quote;
+use rashomon_harness::internal::search::campaign::log::{Loaded, LogError};
+use rashomon_harness::internal::search::campaign::plan::Shard;
+use rashomon_harness::internal::search::campaign::triaged::Triaged;
+use rashomon_harness::internal::search::triage::evidence::Line;
+use rashomon_harness::internal::search::triage::known::KnownIssues;
+use rashomon_harness::internal::search::triage::record::Ending;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_harness::shell::quote;
-use rashomon_harness::triage::{KnownIssues, Line};
-use rashomon_nemesis::parse_duration;
-use rashomon_report::campaign as report;
-use rashomon_report::summary::Stage;
+use rashomon_nemesis::internal::language::duration::parse_duration;
+use rashomon_report::internal::campaign as report;
+use rashomon_report::internal::summary::page::Stage;
 
-use super::hunt::HuntOutput;
-use super::run_options::{RunOptions, repeatable};
+use super::hunt::output::HuntOutput;
+use super::run_options::RunOptions;
 use super::setup::heal;
 use super::shared::known::KnownOption;
 use super::{fail, look, print, print_error, print_json};
-pub(super) use crate::campaign_runner::Failure;
-use crate::campaign_runner::{Campaign, CampaignResult, CampaignSettings, Stored};
 use crate::exit::Exit;
-use crate::output::OutputKind;
 use interrupts::InterruptibleRuntime;
 use jobs::{enter_sandbox, expand_jobs};
 use progress::Progress;
@@ -303,7 +309,10 @@ impl SummaryOptions {
         place: Place<'_>,
     ) -> Exit {
         let summary = baseline.into_iter().fold(summary, Triaged::against);
-        let mut view = report::view(&summary, Some(&place.directory.display().to_string()));
+        let mut view = rashomon_report::internal::campaign::view::view(
+            &summary,
+            Some(&place.directory.display().to_string()),
+        );
         stored.note_earlier_plans(&mut view);
         view.remove_dead_links(place.directory);
         view.page_path = place.page;

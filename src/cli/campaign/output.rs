@@ -2,16 +2,16 @@
 
 use std::path::Path;
 
-use rashomon_report::summary::SummaryView;
+use rashomon_campaign::internal::runner::page;
+use rashomon_report::internal::summary::SummaryView;
 
-use crate::campaign_runner;
 use crate::cli::shared::known::KnownOption;
 use crate::cli::{look, plain_look, print, write_stderr};
 
 /// Writes the entries of `view` to `directory`, and records in `view` where they are. A failure is
 /// only a warning, because `merge` must work on a read-only directory.
 pub(in crate::cli) fn save_entries(view: &mut SummaryView, directory: &Path, known: &KnownOption) {
-    if let Err(error) = campaign_runner::save_entries(view, directory, known.path()) {
+    if let Err(error) = page::save_entries(view, directory, known.path()) {
         print_stderr!("warning: {error}");
     }
 }

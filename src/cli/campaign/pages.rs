@@ -2,11 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
-use rashomon_harness::campaign::Triaged;
-use rashomon_report::campaign::view;
-use rashomon_report::summary::{Stage, SummaryView};
-
-use crate::campaign_runner::{self, PAGE_FILE, Stored};
+use rashomon_campaign::internal::runner::page::{self, PAGE_FILE};
+use rashomon_campaign::internal::runner::stored::Stored;
+use rashomon_harness::internal::search::campaign::triaged::Triaged;
+use rashomon_report::internal::campaign::view::view;
+use rashomon_report::internal::summary::SummaryView;
+use rashomon_report::internal::summary::page::Stage;
 
 /// Returns the stage at which the runs ended.
 pub(in crate::cli) fn last_stage(is_interrupted: bool) -> Stage {
@@ -35,7 +36,7 @@ pub(in crate::cli) fn write_page(
     stored: &Stored,
     stage: Stage,
 ) -> Option<PathBuf> {
-    let written = campaign_runner::write_page(directory, view, stored, stage);
+    let written = page::write_page(directory, view, stored, stage);
     if let Err(error) = &written {
         print_stderr!("warning: cannot write {}: {error}", directory.join(PAGE_FILE).display());
     }

@@ -6,12 +6,14 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use indicatif::ProgressBar;
-use rashomon_harness::campaign::{Cell, Counts, Ending, Plan, Record, Row, Shard};
-use rashomon_harness::figures::{count, many};
+use rashomon_campaign::internal::runner::Observer;
+use rashomon_harness::internal::search::campaign::plan::{Part, Plan, Shard};
+use rashomon_harness::internal::search::campaign::summary::{Counts, Row};
+use rashomon_harness::internal::search::triage::record::{Cell, Ending, Record};
+use rashomon_harness::internal::text::figures::{count, many};
 use rashomon_harness::results::Results;
-use rashomon_report::campaign::{short, table};
+use rashomon_report::internal::campaign::{short, table};
 
-use crate::campaign_runner::Observer;
 use crate::cli::for_display;
 use crate::cli::shared::live_run::print_new_warnings;
 use crate::cli::shared::progress::progress_bar;
@@ -46,10 +48,7 @@ impl Progress {
         status!("{runs}{part}, {seeds}, in {}", directory.display());
         let bar = progress_bar(planned, "{msg}\n{elapsed:>4} {wide_bar} {pos}/{len}, {eta}");
         bar.enable_steady_tick(Duration::from_millis(500));
-        let row = |part: &rashomon_harness::campaign::Part| Row {
-            cell: part.cell.clone(),
-            counts: Counts::default(),
-        };
+        let row = |part: &Part| Row { cell: part.cell.clone(), counts: Counts::default() };
         let cells = plan.parts.iter().map(row).collect();
         let state = ProgressState {
             cells,

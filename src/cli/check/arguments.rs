@@ -5,13 +5,14 @@ use std::time::Duration;
 use clap::Args;
 use rashomon_checker::consistency::Clocks;
 use rashomon_checker::history::{Format, Mapping};
-use rashomon_checker::linearizability::{Engine, Limit, Options};
-use rashomon_checker::model::ModelProgram;
-use rashomon_checker::transactions::{ElleLevel, Isolation, Level, Order};
-use rashomon_checker::verdict::guarantees::Guarantees;
-use rashomon_checker::verdict::isolation::weakest_level_forbidding;
-use rashomon_checker::verdict::{ModelChoice, Spec};
-use rashomon_nemesis::parse_duration;
+use rashomon_checker::internal::model::problem::Engine;
+use rashomon_checker::internal::transactions::elle_models::ElleLevel;
+use rashomon_checker::internal::transactions::level::{Isolation, Order};
+use rashomon_checker::internal::verdict::check::isolation::weakest_level_forbidding;
+use rashomon_checker::internal::verdict::input::detect::ModelChoice;
+use rashomon_checker::verdict::{Guarantees, Level, Limit, ModelProgram};
+use rashomon_checker::{Options, Spec};
+use rashomon_nemesis::internal::language::duration::parse_duration;
 
 /// Maximum time spent minimising a counterexample.
 const MAX_EXPLANATION_TIME: Duration = Duration::from_secs(10);

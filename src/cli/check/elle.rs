@@ -4,8 +4,8 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use rashomon_checker::collections::Collection;
-use rashomon_checker::verdict::ModelChoice;
+use rashomon_checker::internal::collections::Collection;
+use rashomon_checker::internal::verdict::input::detect::ModelChoice;
 use rashomon_checker::verdict::subject::Subject;
 
 #[derive(Debug, Args)]

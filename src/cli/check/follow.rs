@@ -8,8 +8,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use rashomon_checker::Spec;
-use rashomon_checker::verdict::stream::INTERVAL;
-use rashomon_harness::figures::count;
+use rashomon_checker::internal::verdict::stream::INTERVAL;
+use rashomon_harness::internal::text::figures::count;
 
 use super::arguments::SpecArguments;
 use super::format_results;

@@ -4,18 +4,24 @@
 use std::collections::BTreeMap;
 use std::fs;
 
-use rashomon_checker::Report;
-use rashomon_checker::linearizability::Engine;
-use rashomon_checker::verdict::FindingKind;
-use rashomon_harness::figures::size;
-use rashomon_harness::guarantees::{self, LINEARIZABLE, Status};
-use rashomon_harness::results::VerdictKind;
-use rashomon_report::cases::{Case, CaseOutcome};
-use rashomon_report::document::{Block, Column, Row, Table, Text, to_plain_text, to_styled};
-use rashomon_report::terminal::{
-    Detail, Ink, Look, Styled, evidence_within, fit_on_screen, format_cause, format_problems,
-    linearizability_counterexample_within, one_line, short_counterexample_within,
+use rashomon_checker::VerdictKind;
+use rashomon_checker::internal::common::text::one_line;
+use rashomon_checker::internal::model::problem::Engine;
+use rashomon_checker::internal::verdict::finding::FindingKind;
+use rashomon_checker::internal::verdict::guarantees::{self, LINEARIZABLE, Status};
+use rashomon_checker::verdict::Report;
+use rashomon_harness::internal::text::figures::size;
+use rashomon_report::internal::cases::{Case, CaseOutcome};
+use rashomon_report::internal::document::look::{Detail, Ink, Look};
+use rashomon_report::internal::document::styled::Styled;
+use rashomon_report::internal::document::table::{Column, Table};
+use rashomon_report::internal::document::terminal::{to_plain_text, to_styled};
+use rashomon_report::internal::document::text::Text;
+use rashomon_report::internal::document::{Block, Row};
+use rashomon_report::internal::terminal::proof::{
+    evidence_within, fit_on_screen, linearizability_counterexample, short_counterexample,
 };
+use rashomon_report::internal::terminal::run_summary::{format_cause, format_problems};
 use serde::Serialize;
 
 use super::history_check::{CheckError, CheckedHistory};
@@ -297,7 +303,7 @@ fn format_violation_proof(checked: &Report) -> String {
 /// Formats the report's counterexample in at most about 40 lines.
 fn format_short_proof(checked: &Report, width: Option<usize>) -> String {
     fit_on_screen(match &checked.counterexample {
-        Some(finding) if checked.proof.is_empty() => short_counterexample_within(finding, width),
+        Some(finding) if checked.proof.is_empty() => short_counterexample(finding, width),
         _ => format_counterexample(checked, width),
     })
 }
@@ -316,7 +322,7 @@ fn format_allowed_anomaly(checked: &Report, width: Option<usize>) -> String {
 fn format_counterexample(checked: &Report, width: Option<usize>) -> String {
     match (&checked.counterexample, guarantees::first_violated(&checked.guarantees)) {
         _ if !checked.proof.is_empty() => checked.proof.clone(),
-        (Some(finding), _) => linearizability_counterexample_within(finding, width),
+        (Some(finding), _) => linearizability_counterexample(finding, width),
         (None, Some(row)) => evidence_within(row, width),
         (None, None) => String::new(),
     }

@@ -2,20 +2,23 @@
 
 use std::io;
 
-use rashomon_checker::history::LoadError;
-use rashomon_checker::model::ModelError;
-use rashomon_checker::verdict::{self, EvaluationError, Report, Spec};
-use rashomon_harness::cause::{Case, Cause};
-use rashomon_harness::judge::coverage;
-use rashomon_harness::plan::{Claims, PlanFileError};
+use rashomon_checker::internal::common::text::one_line;
+use rashomon_checker::internal::history::read::LoadError;
+use rashomon_checker::internal::model::ModelError;
+use rashomon_checker::internal::verdict::error::EvaluationError;
+use rashomon_checker::internal::verdict::finding::FindingKind;
+use rashomon_checker::verdict::{self, Report};
+use rashomon_checker::{Spec, VerdictKind};
+use rashomon_harness::internal::judge::cause::{Case, Cause};
+use rashomon_harness::internal::judge::coverage::coverage;
+use rashomon_harness::internal::plan::file::{Claims, PlanFileError};
+use rashomon_harness::internal::workload::custom::Custom;
 use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_harness::workload::Custom;
 use serde::{Deserialize, Serialize};
 
 use super::maelstrom;
 use super::sources::{self, HistorySource};
-use crate::cli::one_line;
 use crate::exit::Exit;
 
 /// The checker's report on one history, with the likely cause of any violation. `docs/checker.md`
@@ -118,7 +121,7 @@ impl<'a> HistoryCheck<'a> {
             None => self.spec.check_reader(io::stdin(), &self.source.name()),
         };
         let mut report = report.map_err(|error| self.explain_wrong_file_type(error))?;
-        if report.verdict() == verdict::VerdictKind::Valid {
+        if report.verdict() == VerdictKind::Valid {
             report.warnings.extend(self.violation_missing_from_history());
         }
         Ok(self.attach_likely_cause(report))
@@ -130,8 +133,8 @@ impl<'a> HistoryCheck<'a> {
         let path = self.source.path().filter(|_| !self.system.is_empty())?;
         let results = Results::read(&RunDir::open(path.parent()?)).ok()??;
         // A violated guarantee is not missing: the user may have asked for other guarantees.
-        let is_unrecorded = results.verdict == verdict::VerdictKind::Violation
-            && results.findings().decisive()?.kind != verdict::FindingKind::Guarantee;
+        let is_unrecorded = results.verdict == VerdictKind::Violation
+            && results.findings().decisive()?.kind != FindingKind::Guarantee;
         is_unrecorded.then(|| {
             format!(
                 "the run's results.json records a violation that the history does not show: {}",
@@ -146,7 +149,7 @@ impl<'a> HistoryCheck<'a> {
         for warning in &report.warnings {
             print_stderr!("warning: {}: {}", one_line(&report.file), one_line(warning));
         }
-        let is_violated = report.verdict() == verdict::VerdictKind::Violation;
+        let is_violated = report.verdict() == VerdictKind::Violation;
         let cause = (is_violated && !report.history.is_empty()).then(|| {
             Cause::of(&Case {
                 history: &report.history,

@@ -4,15 +4,19 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use rashomon_checker::Spec;
-use rashomon_checker::explain::valid_order::FindOrders;
-use rashomon_checker::history::{ReadOptions, load_file};
-use rashomon_harness::figures;
-use rashomon_harness::judge::{coverage, functions};
+use rashomon_checker::internal::common::text::one_line;
+use rashomon_checker::internal::explain::valid_order::FindOrders;
+use rashomon_checker::internal::history::read::{ReadOptions, load_file};
+use rashomon_checker::verdict::subject::Subject;
+use rashomon_harness::internal::judge::coverage::{coverage, functions};
+use rashomon_harness::internal::text::figures;
 use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_harness::subject::Subject;
-use rashomon_report::html::{self, Operations, Page, render_page_with_warnings, stride};
-use rashomon_report::terminal::{self, Ink};
+use rashomon_report::internal::document::look::Ink;
+use rashomon_report::internal::html::timeline::operations::Operations;
+use rashomon_report::internal::html::timeline::process_stride::stride;
+use rashomon_report::internal::html::{self, Page, render_page_with_warnings};
+use rashomon_report::internal::terminal::run_summary::format_run;
 
 use super::arguments::SpecArguments;
 use super::history_check::{CheckError, CheckedHistory, check};
@@ -20,7 +24,7 @@ use super::sources::{HistorySource, HistorySources};
 use super::{format_results, saved_violation};
 use crate::cli::results::page_file::PageFile;
 use crate::cli::results::report::print_page_path;
-use crate::cli::{is_quiet, look, one_line, print, print_file_error};
+use crate::cli::{is_quiet, look, print, print_file_error};
 use crate::exit::Exit;
 
 type Failure = Box<dyn std::error::Error>;
@@ -100,7 +104,7 @@ fn report_stored_results(mut results: Results, run: &RunDir) -> Result<(String, 
     let history = load_file(&run.history(), ReadOptions::default())?.history;
     // Without a directory, the text omits the path of the run's own page.
     results.run.clear();
-    print(terminal::format_run(&results, &look()));
+    print(format_run(&results, &look()));
     run.path().clone_into(&mut results.run);
     let operations = Operations::of(&history, results.finding.as_ref()).with_messages(run);
     Ok((html::render(&results, &operations), results.verdict.into()))

@@ -8,13 +8,13 @@ use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
+use rashomon_checker::Spec;
 use rashomon_checker::consistency::{Clocks, Guarantee};
-use rashomon_checker::transactions::Level;
-use rashomon_checker::verdict::Spec;
-use rashomon_checker::verdict::guarantees::Guarantees;
+use rashomon_checker::internal::common::text::one_line;
+use rashomon_checker::verdict::{Guarantees, Level};
+use rashomon_report::internal::terminal::run_summary::printable;
 
 use super::sources::JEPSEN_HISTORIES;
-use crate::cli::printable;
 
 /// Number of bytes searched at the start of `jepsen.log` and `results.edn`.
 const HEAD_BYTES: u64 = 1 << 20;
@@ -76,7 +76,7 @@ impl MaelstromRun {
     /// Makes the model and guarantees of this Maelstrom run the defaults of `spec`, and prints a
     /// note about them, prefixed with `file`.
     pub(super) fn apply_defaults(&self, spec: Spec, file: &str) -> Spec {
-        let file = crate::cli::one_line(file);
+        let file = one_line(file);
         let workload = self.workload.as_str();
         let (model, guarantees) = match (workload, workload.strip_prefix("txn-"), &self.level) {
             ("broadcast" | "g-set", ..) => ("set-full", None),

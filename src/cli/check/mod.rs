@@ -1,32 +1,33 @@
 //! `rashomon check`: checks recorded histories.
 
-mod arguments;
+pub(crate) mod arguments;
 mod elle;
 mod follow;
 mod format_results;
 mod history_check;
-pub(super) mod html_report;
+pub(crate) mod html_report;
 mod maelstrom;
 mod saved_violation;
-pub(super) mod shards;
+pub(crate) mod shards;
 mod sources;
 
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use clap::Args;
-use rashomon_checker::explain::ConflictGraph;
-use rashomon_checker::history::Outcome;
-use rashomon_checker::{History, Report};
-use rashomon_harness::campaign::Shard;
-use rashomon_harness::results::VerdictKind;
-use rashomon_harness::subject::{Subject, Transactions};
-use rashomon_report::cases::{self, Case, Suite};
+use rashomon_campaign::internal::output::OutputKind;
+use rashomon_checker::internal::explain::graph::ConflictGraph;
+use rashomon_checker::internal::history::operation::Outcome;
+use rashomon_checker::internal::verdict::input::subject::Transactions;
+use rashomon_checker::verdict::Report;
+use rashomon_checker::verdict::subject::Subject;
+use rashomon_checker::{History, VerdictKind};
+use rashomon_harness::internal::search::campaign::plan::Shard;
+use rashomon_report::internal::cases::{self, Case, Suite};
 
 use super::{fail, look, print, print_file_error, print_results};
 use crate::exit::Exit;
-use crate::output::OutputKind;
-pub(super) use arguments::SpecArguments;
+use arguments::SpecArguments;
 use format_results::{HistoryResult, JsonOutput};
 use history_check::{CheckError, HistoryCheck};
 use sources::{HistorySource, HistorySources, SkipReason, SkippedFile};

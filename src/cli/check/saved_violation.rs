@@ -2,14 +2,18 @@
 
 use std::path::Path;
 
-use rashomon_checker::history::{ReadOptions, load_file};
-use rashomon_checker::recorder::SavedViolation;
-use rashomon_checker::verdict::{Counterexample, VerdictKind};
-use rashomon_harness::judge::{coverage, functions};
-use rashomon_report::html::{Operations, Page, render_page_with_warnings, stride};
-use rashomon_report::terminal::Ink;
+use rashomon_checker::VerdictKind;
+use rashomon_checker::internal::common::text::one_line;
+use rashomon_checker::internal::history::read::{ReadOptions, load_file};
+use rashomon_checker::internal::recorder::saved_violation::SavedViolation;
+use rashomon_checker::internal::verdict::counterexample::Counterexample;
+use rashomon_harness::internal::judge::coverage::{coverage, functions};
+use rashomon_report::internal::document::look::Ink;
+use rashomon_report::internal::html::timeline::operations::Operations;
+use rashomon_report::internal::html::timeline::process_stride::stride;
+use rashomon_report::internal::html::{Page, render_page_with_warnings};
 
-use crate::cli::{is_quiet, look, one_line, print};
+use crate::cli::{is_quiet, look, print};
 
 /// Prints the violation that is saved beside the history at `path`, if any, and returns its page.
 pub(super) fn report(path: &Path) -> Option<String> {

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use rashomon_checker::Spec;
 use rashomon_checker::history::Share;
-use rashomon_harness::campaign::Shard;
+use rashomon_harness::internal::search::campaign::plan::Shard;
 use serde::{Deserialize, Serialize};
 
 use super::arguments::SpecArguments;
@@ -136,8 +136,8 @@ mod tests {
 
     use rand::{RngExt, SeedableRng};
     use rand_chacha::ChaCha8Rng;
-
     use rashomon_checker::VerdictKind;
+    use rashomon_harness::internal::search::campaign::plan::Shard;
 
     use super::*;
     use crate::cli::{Command, parse};

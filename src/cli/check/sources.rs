@@ -9,16 +9,19 @@ use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
 
-use rashomon_checker::history::{LoadError, Problem};
-use rashomon_checker::verdict::etcd_report_files;
-use rashomon_harness::campaign::Loaded;
-use rashomon_harness::commands::{self, Properties};
+use rashomon_campaign::internal::runner::directory::SUPERSEDED;
+use rashomon_checker::internal::common::sort;
+use rashomon_checker::internal::common::text::quote;
+use rashomon_checker::internal::history::error::Problem;
+use rashomon_checker::internal::history::read::LoadError;
+use rashomon_checker::internal::verdict::check::etcd_report::etcd_report_files;
+use rashomon_harness::internal::search::campaign::log::Loaded;
+use rashomon_harness::internal::workload::commands;
+use rashomon_harness::internal::workload::commands::executions::Executions;
+use rashomon_harness::internal::workload::commands::properties::Properties;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_harness::shell::quote;
-use rashomon_stores::observe::trace::Event;
+use rashomon_stores::internal::observe::trace::Event;
 use serde::Serialize;
-
-use crate::campaign_runner::SUPERSEDED;
 
 /// The argument that means standard input.
 const STDIN: &str = "-";
@@ -156,7 +159,7 @@ impl HistorySources {
         let failed = |error: io::Error| SourceError::List(directory.to_owned(), error);
         let entries = fs::read_dir(directory).map_err(failed)?;
         let mut entries = entries.collect::<io::Result<Vec<_>>>().map_err(failed)?;
-        rashomon_checker::sort::by(&mut entries, fs::DirEntry::file_name);
+        sort::by(&mut entries, fs::DirEntry::file_name);
         if let Some(history) = jepsen_history(directory, &entries) {
             let others = entries.iter().map(fs::DirEntry::path).filter(|path| *path != history);
             others.for_each(|path| self.record_skipped(&path, SkipReason::SameRun));
@@ -231,7 +234,7 @@ fn is_other_run_file(path: &Path) -> bool {
     let run = |depth| path.ancestors().nth(depth).map(RunDir::open);
     let node = path.parent().and_then(Path::file_name).unwrap_or_default().to_string_lossy();
     let of_run = run(1).filter(|run| {
-        let of_commands = [Properties::FILE, commands::Executions::FILE, commands::LOG_FILE]
+        let of_commands = [Properties::FILE, Executions::FILE, commands::LOG_FILE]
             .map(|name| run.path().join(name));
         let others = [run.messages(), run.crash_points(), run.leases(), run.requests()];
         others.iter().chain(&of_commands).any(|it| it == path)

@@ -9,13 +9,14 @@ use std::fs;
 use std::time::{Duration, SystemTime};
 
 use clap::{Args, Subcommand};
+use rashomon_campaign::internal::options::parse_node_count;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::Cluster;
 use rashomon_nemesis::{Action, FaultPlan, Node, Shutdown};
-use rashomon_stores::catalogue::Store;
-use rashomon_systems::UnknownSystem;
-use rashomon_systems::builtin::address_file;
+use rashomon_stores::internal::catalogue::Store;
+use rashomon_systems::internal::builtin::cluster::address_file;
+use rashomon_systems::internal::registry::UnknownSystem;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::timeout;
 
@@ -46,7 +47,7 @@ struct UpArguments {
     #[arg(long, default_value = "raft")]
     store: Store,
     /// Number of nodes. Default: depends on the store
-    #[arg(long, value_name = "N", value_parser = rashomon_campaign::options::parse_node_count)]
+    #[arg(long, value_name = "N", value_parser = parse_node_count)]
     nodes: Option<u16>,
     /// Bug to plant in the store, such as stale-read. See `rashomon list bugs`
     #[arg(long, value_name = "NAME")]

@@ -4,7 +4,7 @@ use std::io;
 use std::path::PathBuf;
 
 use clap::Args;
-use rashomon_nemesis::shortage::Shortage;
+use rashomon_nemesis::internal::os::shortage::Shortage;
 use rashomon_stores::node::Node;
 use rashomon_systems::builtin::node;
 use tracing_subscriber::filter::{LevelFilter, Targets};

@@ -5,17 +5,17 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use clap::Args;
-use rashomon_nemesis::parse_duration;
-use rashomon_stores::node::{InFlightMessage, PartBody};
-use rashomon_stores::observe::cut::Cut;
+use rashomon_nemesis::internal::language::duration::parse_duration;
+use rashomon_stores::internal::node::snapshot::{InFlightMessage, PartBody};
+use rashomon_stores::internal::observe::cut::Cut;
 use rashomon_stores::replica::{NodeId, Role, Status};
+use rashomon_systems::internal::builtin::snapshot::{
+    SnapshotError, addresses, converged, missing_members, take,
+};
 use serde::Serialize;
 
 use crate::cli::{print, print_error, print_json};
 use crate::exit::Exit;
-use rashomon_systems::builtin::snapshot::{
-    SnapshotError, addresses, converged, missing_members, take,
-};
 
 /// Take a consistent snapshot of a running cluster's nodes and in-flight messages
 #[derive(Debug, Args)]

@@ -4,13 +4,13 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use rashomon_stores::observe::trace::{Event, Kind};
+use rashomon_campaign::internal::output::OutputKind;
+use rashomon_stores::internal::observe::trace::{Event, Kind};
+use rashomon_systems::internal::builtin::trace::verify::{Verified, VerifyError, verify};
+use rashomon_systems::internal::builtin::trace::{EventId, Order, Traces, order, shiviz};
 
 use crate::cli::{fail, print};
 use crate::exit::Exit;
-use crate::output::OutputKind;
-use rashomon_systems::builtin::trace::verify::{Verified, VerifyError, verify};
-use rashomon_systems::builtin::trace::{EventId, Order, Traces, order, shiviz};
 
 /// Merge the nodes' event traces, verify their vector clocks, and compare events
 #[derive(Debug, Args)]

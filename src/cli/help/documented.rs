@@ -6,6 +6,8 @@ use std::path::{Path, PathBuf};
 
 use clap::error::{ContextKind, ErrorKind};
 use clap::{Arg, Command, CommandFactory, value_parser};
+use rashomon_harness::internal::plan::request::Nemesis;
+use rashomon_systems::internal::registry;
 
 use crate::cli::{Arguments, parse_arguments};
 
@@ -102,9 +104,9 @@ fn check_names(words: &[String]) -> Result<(), clap::Error> {
         words.windows(2).filter(|pair| has_one_store && !is_placeholder_or_user_file(&pair[1]))
     {
         let is_valid = match (&*pair[0], &*pair[1]) {
-            ("--store", store) => rashomon_systems::find(store).is_ok(),
+            ("--store", store) => registry::find(store).is_ok(),
             ("--nemesis", "walk" | "guided") => words[1] == "sim",
-            ("--nemesis", kinds) => kinds.parse::<rashomon_harness::plan::Nemesis>().is_ok(),
+            ("--nemesis", kinds) => kinds.parse::<Nemesis>().is_ok(),
             _ => true,
         };
         if !is_valid {

@@ -2,7 +2,7 @@
 
 // The manual has commands for databases, which need Linux.
 #[cfg(all(test, target_os = "linux"))]
-pub(crate) mod documented;
+mod documented;
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;

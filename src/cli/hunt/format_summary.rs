@@ -3,12 +3,13 @@
 use std::path::Path;
 use std::time::Duration;
 
-use rashomon_harness::campaign::Signature;
-use rashomon_harness::figures::{count, many};
-use rashomon_harness::hunt::{Covered, Reproduction};
-use rashomon_report::hunt::{elapsed, reproduction_text};
-
-use crate::campaign_runner::find_run;
+use rashomon_campaign::internal::runner::reported::find_run;
+use rashomon_harness::internal::judge::signature::Signature;
+use rashomon_harness::internal::search::hunt::state::Reproduction;
+use rashomon_harness::internal::search::hunt::summary::Covered;
+use rashomon_harness::internal::text::figures::{count, many};
+use rashomon_report::internal::hunt::elapsed;
+use rashomon_report::internal::hunt::view::reproduction_text;
 
 pub(super) fn format_progress(
     left: Duration,

@@ -2,9 +2,9 @@
 //! minimises the fault schedule of each violation.
 
 mod format_summary;
-mod output;
+pub(crate) mod output;
 mod progress;
-pub(super) mod shrink;
+pub(crate) mod shrink;
 
 use std::num::NonZeroU16;
 use std::path::{Path, PathBuf};
@@ -12,32 +12,42 @@ use std::thread;
 use std::time::Duration;
 
 use clap::Args;
-use rashomon_harness::campaign::{self, Basis, Loaded, Shard};
-use rashomon_harness::comparison::plan::Mode;
-use rashomon_harness::hunt::scheduler::{Hunter, Limits, Stores};
-use rashomon_harness::hunt::{self, Space};
-use rashomon_harness::plan::Request;
-use rashomon_harness::plan::{Capabilities, Nemesis};
-use rashomon_harness::shell::quote;
+use rashomon_campaign::internal::options::repeatable;
+use rashomon_campaign::internal::runner::Failure;
+use rashomon_campaign::internal::runner::directory::open_log;
+use rashomon_campaign::internal::runner::executor::{CampaignExecutor, ShardRuns};
+use rashomon_campaign::internal::runner::jobs::{Job, JobKind};
+use rashomon_campaign::internal::runner::limits::{CampaignLimits, jobs_within_file_limit};
+use rashomon_campaign::internal::runner::page::RunningPage;
+use rashomon_campaign::internal::runner::stored::{Stored, load_hunt};
+use rashomon_checker::internal::common::text::quote;
+use rashomon_harness::internal::plan::capabilities::Capabilities;
+use rashomon_harness::internal::plan::request::{Nemesis, Request};
+use rashomon_harness::internal::search::campaign::basis::Basis;
+use rashomon_harness::internal::search::campaign::log::Loaded;
+use rashomon_harness::internal::search::campaign::plan::{Plan, Shard};
+use rashomon_harness::internal::search::campaign::summary::Summary;
+use rashomon_harness::internal::search::comparison::plan::Mode;
+use rashomon_harness::internal::search::hunt;
+use rashomon_harness::internal::search::hunt::scheduler::stores::Stores;
+use rashomon_harness::internal::search::hunt::scheduler::{Hunter, Limits};
+use rashomon_harness::internal::search::hunt::search_space::Space;
+use rashomon_harness::internal::search::triage::known::KnownIssues;
+use rashomon_harness::plan::WorkloadName;
 use rashomon_harness::system::Unsuitable;
-use rashomon_harness::triage::KnownIssues;
-use rashomon_harness::workload::WorkloadName;
-use rashomon_nemesis::{FaultKinds, parse_duration};
-use rashomon_report::hunt::elapsed;
+use rashomon_nemesis::FaultKinds;
+use rashomon_nemesis::internal::language::duration::parse_duration;
+use rashomon_report::internal::hunt::elapsed;
+use rashomon_systems::internal::registry;
 
 use super::campaign::interrupts::InterruptibleRuntime;
-use super::campaign::{Failure, pages, prepare_output_directory, report_failure};
-use super::run_options::{RunOptions, repeatable};
+use super::campaign::{pages, prepare_output_directory, report_failure};
+use super::run_options::RunOptions;
 use super::shared::known::KnownOption;
 use super::shared::system::{SelectedStore, enter_sandbox};
 use super::{fail, print_error};
-use crate::campaign_runner::jobs::{Job, JobKind};
-use crate::campaign_runner::limits::jobs_within_file_limit;
-use crate::campaign_runner::{
-    CampaignExecutor, CampaignLimits, RunningPage, ShardRuns, Stored, load_hunt, open_log,
-};
 use crate::exit::Exit;
-pub(super) use output::{HuntOutput, report_hunt, write_findings};
+use output::{HuntOutput, report_hunt};
 use progress::HuntProgress;
 
 /// Search a store for bugs, and find a short fault schedule that reproduces each
@@ -116,7 +126,7 @@ fn search_space(arguments: &HuntArguments) -> Result<(SelectedStore, Stores, Spa
     if request.seed > Some(u32::MAX.into()) {
         return Err(format!("--seed: a hunt's seed is at most {}", u32::MAX).into());
     }
-    let find = |name: &str| rashomon_systems::find(name).map_err(|it| Unsuitable(it.to_string()));
+    let find = |name: &str| registry::find(name).map_err(|it| Unsuitable(it.to_string()));
     let stores = Stores::of(store.0.clone(), request.bug.as_deref(), find)?;
     let mut space = stores.space_of_workloads(request.nodes, options.workloads(&*store.0)?)?;
     match &request.nemesis {
@@ -134,8 +144,8 @@ fn search_space(arguments: &HuntArguments) -> Result<(SelectedStore, Stores, Spa
 fn hunt_plan(
     arguments: &HuntArguments,
     (store, workloads): (&str, &[WorkloadName]),
-    earlier: Option<&campaign::Plan>,
-) -> campaign::Plan {
+    earlier: Option<&Plan>,
+) -> Plan {
     let options = &arguments.options;
     // Shards cannot agree on a random seed.
     let unstated = || if arguments.shard.is_some() { 1 } else { rand::random_range(2..1_000_000) };
@@ -236,7 +246,7 @@ fn run_hunt(arguments: &HuntArguments, stores: Stores, space: Space) -> Result<E
     };
     let mut stored = Stored::of_hunt(plan, lines, known, hunter.state().clone());
     stored.uncounted = earlier_runs.uncounted_violations(&stored.plan);
-    let summary = campaign::Summary::of(&stored.plan, shard, &stored.records());
+    let summary = Summary::of(&stored.plan, shard, &stored.records());
     let saved = written.and_then(|()| match signal {
         None => stored.triage(summary.clone(), shard).summary.complete(&directory, shard),
         Some(_) => Ok(()),

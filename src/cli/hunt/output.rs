@@ -3,19 +3,21 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use rashomon_harness::campaign;
-use rashomon_harness::hunt::Summary;
+use rashomon_campaign::internal::output::{FINDING_HEADER, OutputKind};
+use rashomon_campaign::internal::runner::reported::find_run;
+use rashomon_campaign::internal::runner::stored::Stored;
+use rashomon_harness::internal::search::campaign::summary;
+use rashomon_harness::internal::search::hunt::summary::Summary;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_report::finding;
-use rashomon_report::summary::{BUG_REPORT_FILE, Stage};
+use rashomon_report::internal::finding;
+use rashomon_report::internal::summary::entry::BUG_REPORT_FILE;
+use rashomon_report::internal::summary::page::Stage;
 
-use crate::campaign_runner::{Stored, find_run};
 use crate::cli::campaign::output::{print_view, save_entries};
 use crate::cli::campaign::{pages, write_junit};
 use crate::cli::print_json;
 use crate::cli::shared::known::KnownOption;
 use crate::exit::Exit;
-use crate::output::{FINDING_HEADER, OutputKind};
 
 /// The options that decide what is reported of a hunt.
 #[derive(Clone, Copy)]
@@ -29,7 +31,7 @@ pub(in crate::cli) struct HuntOutput<'a> {
 /// that the page states, or `None` if the first directory lacks runs, which the page's links need.
 pub(in crate::cli) fn report_hunt(
     stored: &Stored,
-    campaign: &campaign::Summary,
+    campaign: &summary::Summary,
     directories: &[PathBuf],
     page: Option<Stage>,
     HuntOutput { json, junit, known }: HuntOutput<'_>,

@@ -1,14 +1,14 @@
 //! Prints the progress and the warnings of a hunt.
 
-use rashomon_harness::campaign::Cell;
-use rashomon_harness::figures::many;
-use rashomon_harness::hunt::scheduler::Progress;
+use rashomon_campaign::internal::runner::Observer;
+use rashomon_harness::internal::search::hunt::scheduler::executor::Progress;
+use rashomon_harness::internal::search::triage::record::Cell;
+use rashomon_harness::internal::text::figures::many;
 use rashomon_harness::results::Results;
-use rashomon_report::campaign::short;
-use rashomon_report::hunt::{elapsed, reproduction_rate};
+use rashomon_report::internal::campaign::short;
+use rashomon_report::internal::hunt::{elapsed, reproduction_rate};
 
 use super::format_summary::format_progress;
-use crate::campaign_runner::Observer;
 use crate::cli::shared::live_run::print_new_warnings;
 
 /// Progress display of a hunt: one line for each event.

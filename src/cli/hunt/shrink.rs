@@ -5,19 +5,21 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use rashomon_harness::campaign::Signature;
-use rashomon_harness::hunt::scheduler;
+use rashomon_campaign::internal::runner::Failure;
+use rashomon_campaign::internal::runner::executor::CampaignExecutor;
+use rashomon_campaign::internal::runner::limits::CampaignLimits;
+use rashomon_harness::internal::judge::signature::Signature;
+use rashomon_harness::internal::search::hunt::scheduler::minimiser;
+use rashomon_harness::internal::search::triage::known::KnownIssues;
 use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_harness::triage::KnownIssues;
-use rashomon_report::hunt::elapsed;
+use rashomon_report::internal::hunt::elapsed;
 
 use super::format_summary;
 use super::progress::HuntProgress;
-use crate::campaign_runner::{CampaignExecutor, CampaignLimits};
 use crate::cli::again::{print_commands_to_be_executed, read_plan};
 use crate::cli::campaign::interrupts::InterruptibleRuntime;
-use crate::cli::campaign::{Failure, prepare_output_directory, report_failure};
+use crate::cli::campaign::{prepare_output_directory, report_failure};
 use crate::cli::shared::system::enter_sandbox;
 use crate::cli::{print, print_error, print_json};
 use crate::exit::Exit;
@@ -59,7 +61,7 @@ pub(in crate::cli) fn run(run: &Path, budget: Duration, json: bool) -> Exit {
             KnownIssues::default(),
             runtime.environment(&HuntProgress),
         );
-        let reproduction = scheduler::shrink(&executor, (&store.0, plan), (&run, &results), budget);
+        let reproduction = minimiser::shrink(&executor, (&store.0, plan), (&run, &results), budget);
         if json {
             print_json(&reproduction);
         } else {

@@ -1,7 +1,7 @@
 //! The `--log-*` options of `rashomon maelstrom test`.
 
 use clap::Args;
-use rashomon_systems::maelstrom::Console;
+use rashomon_systems::internal::maelstrom::nodes::console::Console;
 
 use crate::cli::shared::system::SelectedStore;
 use crate::cli::write_stderr;

@@ -13,17 +13,21 @@ use clap::builder::PossibleValuesParser;
 use clap::{ArgAction, Args, Subcommand};
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
-use rashomon_harness::plan::{Nemesis, Plan, Request, random_seed};
-use rashomon_harness::script::Script;
-use rashomon_nemesis::{FaultKind, FaultKinds, FaultPlan, parse_duration};
-use rashomon_systems::maelstrom::{
-    Latency, LatencyDistribution, NODES_MAX, Protocol, RECOVERY_S, Setup, Topology,
-    parse_availability, parse_name,
+use rashomon_campaign::internal::options::{RecoveryTimeout, parse_rate, parse_seed};
+use rashomon_harness::internal::plan::request::{Nemesis, Request, random_seed};
+use rashomon_harness::internal::workload::script::Script;
+use rashomon_harness::plan::Plan;
+use rashomon_nemesis::internal::language::duration::parse_duration;
+use rashomon_nemesis::{FaultKind, FaultKinds, FaultPlan};
+use rashomon_systems::internal::maelstrom::NODES_MAX;
+use rashomon_systems::internal::maelstrom::network::topology::Topology;
+use rashomon_systems::internal::maelstrom::protocol::Protocol;
+use rashomon_systems::internal::maelstrom::setup::{
+    Latency, LatencyDistribution, RECOVERY_S, Setup, parse_availability, parse_name,
 };
 
 use super::fail;
-use super::run_options;
-use super::shared::live_run::{LiveRunOptions, RecoveryTimeout, execute_plan};
+use super::shared::live_run::{LiveRunOptions, execute_plan};
 use super::shared::system::SelectedStore;
 use crate::exit::Exit;
 use log::LogArguments;
@@ -123,7 +127,7 @@ struct TestArguments {
     #[command(flatten)]
     log: LogArguments,
     /// Seed for operations, latencies and faults. Default: random
-    #[arg(long, value_parser = run_options::parse_seed)]
+    #[arg(long, value_parser = parse_seed)]
     seed: Option<u64>,
     #[command(flatten)]
     output: LiveRunOptions,
@@ -144,7 +148,7 @@ fn parse_whole_seconds(text: &str) -> Result<u16, String> {
 fn parse_rate_or_zero(text: &str) -> Result<f64, String> {
     match text.parse::<f64>() {
         Ok(0.0) => Ok(0.0),
-        _ => run_options::parse_rate(text).map_err(|error| format!("{error}, or 0")),
+        _ => parse_rate(text).map_err(|error| format!("{error}, or 0")),
     }
 }
 
@@ -380,7 +384,8 @@ fn maelstrom_schedule(
 
 #[cfg(test)]
 mod tests {
-    use rashomon_harness::plan::ConsistencyModel;
+    use rashomon_harness::internal::plan::models::ConsistencyModel;
+    use rashomon_nemesis::FaultPlan;
 
     use super::*;
     use crate::cli::{Command, parse};

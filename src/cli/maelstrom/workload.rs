@@ -1,10 +1,11 @@
 //! Maelstrom's options for its transaction and Kafka-style log workloads.
 
 use clap::{Args, value_parser};
-use rashomon_harness::guarantees::Guarantees;
-use rashomon_harness::plan::ConsistencyModel;
-use rashomon_harness::workload::KeyOptions;
-use rashomon_systems::maelstrom::{Protocol, WorkloadOptions};
+use rashomon_checker::verdict::Guarantees;
+use rashomon_harness::internal::plan::models::ConsistencyModel;
+use rashomon_harness::internal::workload::key_pool::KeyOptions;
+use rashomon_systems::internal::maelstrom::options::WorkloadOptions;
+use rashomon_systems::internal::maelstrom::protocol::Protocol;
 
 #[derive(Debug, Args)]
 pub(super) struct WorkloadArguments {

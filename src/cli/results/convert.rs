@@ -7,14 +7,19 @@ use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use rashomon_checker::history::{
-    Event, EventType, Format, Problem, ReadError, ReadOptions, Visited, Writer, describe_reading,
-    visit_file,
+use rashomon_campaign::internal::output::overwrite_error;
+use rashomon_checker::history::Format;
+use rashomon_checker::internal::common::text::one_line;
+use rashomon_checker::internal::history::error::{Problem, ReadError};
+use rashomon_checker::internal::history::event::{Event, EventType};
+use rashomon_checker::internal::history::read::{
+    ReadOptions, Visited, describe_reading, visit_file,
 };
-use rashomon_checker::verdict::ignores_nil_reads;
+use rashomon_checker::internal::history::write::Writer;
+use rashomon_checker::internal::verdict::input::detect::ignores_nil_reads;
 use rashomon_harness::run::run_dir::RunDir;
 
-use crate::cli::{fail, one_line, print, print_error};
+use crate::cli::{fail, print, print_error};
 use crate::exit::Exit;
 
 /// Convert a history to another format, and warn if information is lost
@@ -89,7 +94,7 @@ fn convert_history(arguments: &ConvertArguments) -> Result<String, ConvertError>
     }
     let kind = "a history that `convert` wrote";
     if let Some(refusal) =
-        crate::output::overwrite_error(output, kind, || is_earlier_convert_output(output, format))
+        overwrite_error(output, kind, || is_earlier_convert_output(output, format))
     {
         return Err(ConvertError::WouldOverwrite(refusal));
     }

@@ -4,17 +4,23 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use rashomon_harness::campaign::{EarlierRuns, Ending, Loaded, LogError, Shard, Summary};
-use rashomon_harness::shell::quote;
-use rashomon_report::summary::{Stage, SummaryView};
+use rashomon_campaign::internal::runner::page::{APPLIED_ISSUES_FILE, render_page};
+use rashomon_campaign::internal::runner::reported::{applied_issues, common_directory};
+use rashomon_campaign::internal::runner::stored::Stored;
+use rashomon_checker::internal::common::text::quote;
+use rashomon_harness::internal::search::campaign::earlier_runs::EarlierRuns;
+use rashomon_harness::internal::search::campaign::log::{Loaded, LogError};
+use rashomon_harness::internal::search::campaign::plan::Shard;
+use rashomon_harness::internal::search::campaign::summary::Summary;
+use rashomon_harness::internal::search::triage::record::Ending;
+use rashomon_report::internal::summary::SummaryView;
+use rashomon_report::internal::summary::page::Stage;
 
-use crate::campaign_runner::{
-    APPLIED_ISSUES_FILE, Stored, applied_issues, common_directory, render_page,
-};
 use crate::cli::campaign::{Place, SummaryOptions, pages};
+use crate::cli::hunt::output::{report_hunt, write_findings};
 use crate::cli::shared::shards::{Mergeable, ShardResult, merge};
 use crate::cli::sim::shards::ShardedSeeds;
-use crate::cli::{check, fail, hunt, sim};
+use crate::cli::{check, fail, sim};
 use crate::exit::Exit;
 
 /// Combine the results of --shard runs into one summary
@@ -138,7 +144,7 @@ fn print_campaign(
     }
     if let Some(output) = options.hunt_output_options().filter(|_| stored.hunt.is_some()) {
         let page = (paths.len() == 1).then_some(Stage::Finished);
-        return Ok(hunt::report_hunt(&stored, &summary, &paths, page, output));
+        return Ok(report_hunt(&stored, &summary, &paths, page, output));
     }
     stored.minimised.warnings.iter().for_each(|warning| print_stderr!("warning: {warning}"));
     let summary = stored.linked_summary(summary, &paths);
@@ -193,7 +199,7 @@ pub(super) fn page_of(directory: &Path) -> Result<Option<MergedPage>, Failure> {
         );
     }
     if let Some(found) = stored.hunt_summary(&summary, &paths) {
-        hunt::write_findings(&found, &paths);
+        write_findings(&found, &paths);
     }
     let view = stored.view(&mut summary, &paths, &place);
     let page = render_page(&place, &view, &stored, Stage::Finished);

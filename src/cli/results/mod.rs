@@ -2,7 +2,7 @@
 
 pub(crate) mod convert;
 pub(crate) mod merge;
-pub(super) mod page_file;
+pub(crate) mod page_file;
 pub(crate) mod report;
 pub(crate) mod runs;
 pub(crate) mod serve;

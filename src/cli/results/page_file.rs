@@ -2,10 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::cli::one_line;
+use rashomon_campaign::internal::output::OutputKind;
+use rashomon_checker::internal::common::text::one_line;
+use rashomon_harness::internal::text::text_file;
+
 use crate::exit::Exit;
-use crate::output::OutputKind;
-use rashomon_harness::text_file;
 
 /// A path that is free, or holds an earlier page.
 pub(in crate::cli) struct PageFile {

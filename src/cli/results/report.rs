@@ -4,19 +4,22 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use rashomon_harness::campaign::Loaded;
+use rashomon_campaign::internal::runner::page::PAGE_FILE;
+use rashomon_checker::internal::common::text::one_line;
+use rashomon_harness::internal::search::campaign::log::Loaded;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_report::terminal::Detail;
-use rashomon_report::{comparison, html};
+use rashomon_report::internal::document::look::Detail;
+use rashomon_report::internal::{comparison, html};
 
 use super::merge::{self, MergedPage};
 use super::page_file::PageFile;
 use crate::cli::campaign::output::print_view;
-use crate::cli::check::{SpecArguments, html_report};
-use crate::cli::{fail, look, one_line, print};
+use crate::cli::check::arguments::SpecArguments;
+use crate::cli::check::html_report;
+use crate::cli::{fail, look, print};
+use crate::compare;
 use crate::compare::stored::StoredComparison;
 use crate::exit::Exit;
-use crate::{campaign_runner, compare};
 
 /// Write the HTML report of a history, run, comparison, campaign or hunt
 ///
@@ -115,7 +118,7 @@ fn report_summary(directory: &Path, output: Option<&Path>) -> Result<Exit, Failu
     let Some(MergedPage { mut view, page, place, exit }) = merge::page_of(directory)? else {
         return Err(nothing_to_report(directory).into());
     };
-    let file = PageFile::in_directory(place.join(campaign_runner::PAGE_FILE), output)?;
+    let file = PageFile::in_directory(place.join(PAGE_FILE), output)?;
     view.page_path = file.write_with_links(&page);
     print_view(&view, false);
     if look().detail == Detail::Quiet {

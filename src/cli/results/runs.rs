@@ -6,10 +6,11 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use clap::Args;
-use rashomon_harness::figures::many;
+use rashomon_checker::internal::common::text::one_line;
+use rashomon_harness::internal::text::figures::many;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_nemesis::parse_duration;
-use rashomon_report::home::{Entry, State, table};
+use rashomon_nemesis::internal::language::duration::parse_duration;
+use rashomon_report::internal::home::{Entry, State, table};
 
 use crate::cli::{print, print_error, print_json};
 use crate::exit::Exit;
@@ -50,7 +51,7 @@ pub(crate) fn run(arguments: &RunsArguments) -> Exit {
     for campaign in
         index.campaigns().iter().filter(|_| arguments.words.is_empty()).take(arguments.limit)
     {
-        let path = crate::cli::one_line(arguments.out.join(&campaign.run).display());
+        let path = one_line(arguments.out.join(&campaign.run).display());
         print(format!("{:10} {}; in {path}\n", campaign.verdict.as_str(), campaign.sentence));
     }
     if matching.len() > shown.len() {
@@ -67,7 +68,7 @@ pub(crate) fn run(arguments: &RunsArguments) -> Exit {
 fn open_index(directory: &Path) -> Index {
     let index = Index::open(directory);
     for run in index.unreadable() {
-        let path = crate::cli::one_line(directory.join(run).display());
+        let path = one_line(directory.join(run).display());
         print_stderr!(
             "warning: {path} is skipped: its results.json or plan.toml is damaged, or from a later release"
         );
@@ -129,7 +130,7 @@ pub(crate) fn prune(arguments: &PruneArguments) -> Exit {
             print_error(&error, Some(&format!("{} could not be removed", path.display())));
             return Exit::Infrastructure;
         }
-        print(format!("{}\n", crate::cli::one_line(path.display())));
+        print(format!("{}\n", one_line(path.display())));
         (bytes, removed) = (bytes + size.unwrap_or(0), removed + 1);
     }
     let done = if arguments.dry_run { "would be removed" } else { "removed" };

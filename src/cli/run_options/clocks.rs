@@ -1,10 +1,10 @@
 //! Applies `--clocks`. For a store file it is shorthand for the setting `clocks`, and for any other
 //! store it amends the guarantees to check.
 
-use rashomon_campaign::options::PlanOptions;
+use rashomon_campaign::internal::options::PlanOptions;
+use rashomon_campaign::internal::runner::Failure;
 
 use super::RunOptions;
-use crate::campaign_runner::Failure;
 use crate::cli::shared::system::SelectedStore;
 
 impl RunOptions {

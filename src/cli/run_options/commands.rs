@@ -3,11 +3,13 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use rashomon_harness::commands::{self, Commands, Outages};
-use rashomon_harness::plan;
-use rashomon_harness::shell::quote;
+use rashomon_checker::internal::common::text::quote;
+use rashomon_harness::internal::plan::request;
+use rashomon_harness::internal::workload::commands::outages::Outages;
+use rashomon_harness::internal::workload::commands::template::find_template;
+use rashomon_harness::internal::workload::commands::{self, Commands};
+use rashomon_harness::plan::WorkloadName;
 use rashomon_harness::system::{System, Unsuitable};
-use rashomon_harness::workload::WorkloadName;
 
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct CommandOptions {
@@ -55,10 +57,10 @@ impl CommandOptions {
             (Some(directory), _) => {
                 let given =
                     || Commands::Directory(directory.clone()).workload(commands::WORKLOAD, None);
-                vec![commands::find_template(&own, directory).unwrap_or_else(given)]
+                vec![find_template(&own, directory).unwrap_or_else(given)]
             }
             (None, []) => {
-                named.iter().map(|it| plan::workload(store, it)).collect::<Result<_, _>>()?
+                named.iter().map(|it| request::workload(store, it)).collect::<Result<_, _>>()?
             }
             (None, words) => {
                 vec![Commands::Repeated(shell_command(words)).workload(commands::WORKLOAD, None)]

@@ -11,16 +11,17 @@
 mod clocks;
 mod commands;
 mod resolve;
-pub(super) mod scope;
+pub(crate) mod scope;
 mod search;
 
 use clap::{ArgAction, Args, Id};
-use rashomon_campaign::options::{Expectation, PlanOptions};
-pub(super) use rashomon_campaign::options::{parse_rate, parse_seed, repeatable};
-use rashomon_stores::raft::{Election, ReadMode};
+use rashomon_campaign::internal::options::{Expectation, PlanOptions};
+use rashomon_stores::internal::raft::read::ReadMode;
+use rashomon_stores::internal::raft::settings::Election;
+use rashomon_systems::internal::registry;
 
 /// The store, workload, faults and limits of a run. A list has at most one item, unless the command
-/// makes its option [`repeatable`].
+/// makes its option [`repeatable`](rashomon_campaign::internal::options::repeatable).
 #[derive(Clone, Debug, Args)]
 #[command(mut_arg("expect", |option| option.value_parser(parse_expectation)))]
 pub(super) struct RunOptions {
@@ -68,7 +69,7 @@ pub(super) struct RunOptions {
 /// Parses `--expect`, and gives its store the full name.
 fn parse_expectation(text: &str) -> Result<Expectation, Box<dyn std::error::Error + Send + Sync>> {
     let mut expectation: Expectation = text.parse()?;
-    let store = expectation.store.as_deref().map(rashomon_systems::find).transpose()?;
+    let store = expectation.store.as_deref().map(registry::find).transpose()?;
     expectation.store = store.map(|store| store.name());
     Ok(expectation)
 }

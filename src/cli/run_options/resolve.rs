@@ -2,16 +2,18 @@
 
 use std::time::Duration;
 
-use rashomon_harness::guarantees::Guarantees;
-use rashomon_harness::plan::{Nemesis, Request};
+use rashomon_campaign::internal::options::Expectation;
+use rashomon_campaign::internal::runner::Failure;
+use rashomon_checker::verdict::Guarantees;
+use rashomon_harness::internal::plan::request::{Nemesis, Request};
+use rashomon_harness::plan::WorkloadName;
 use rashomon_harness::system::System;
-use rashomon_harness::workload::WorkloadName;
-use rashomon_stores::catalogue::Store;
-use rashomon_systems::NO_NODES;
-use rashomon_systems::builtin::parse_store;
+use rashomon_stores::internal::catalogue::Store;
+use rashomon_systems::internal::builtin::system::parse_store;
+use rashomon_systems::internal::registry::{self, ALL};
+use rashomon_systems::internal::store_file::{NO_NODES, is_file};
 
-use super::{Expectation, RunOptions};
-use crate::campaign_runner::Failure;
+use super::RunOptions;
 use crate::cli::shared::system::{NO_CONFINE_NEEDS_FILE, SelectedStore};
 
 /// Maximum number of operations in a simulated run, which keeps them all in memory.
@@ -24,9 +26,9 @@ impl RunOptions {
         for list in std::mem::take(&mut self.store) {
             for (index, part) in list.split(',').enumerate() {
                 let name = part.split(':').next().unwrap_or_default();
-                let is_store = rashomon_systems::ALL.iter().any(|entry| entry.name == name)
-                    || rashomon_systems::omitted().any(|omitted| omitted == name)
-                    || rashomon_systems::is_store_file(name);
+                let is_store = ALL.iter().any(|entry| entry.name == name)
+                    || registry::omitted().any(|omitted| omitted == name)
+                    || is_file(name);
                 match self.store.last_mut().filter(|_| index > 0) {
                     Some(last) if !is_store && last.contains(':') => *last += &format!(",{part}"),
                     _ => self.store.push(part.to_owned()),

@@ -1,14 +1,17 @@
 //! The settings of a simulated search for bugs, in which each seed chooses what the options leave
 //! open.
 
-use rashomon_harness::plan::{Capabilities, ClientFlags, Nemesis, Request, check_schedule};
+use rashomon_campaign::internal::runner::Failure;
+use rashomon_harness::internal::plan::capabilities::Capabilities;
+use rashomon_harness::internal::plan::client_flags::ClientFlags;
+use rashomon_harness::internal::plan::request::{Nemesis, Request, check_schedule};
 use rashomon_nemesis::{FaultKind, FaultKinds, FaultPlan};
-use rashomon_simulator::choices::{ANY, Choices};
-use rashomon_simulator::environment::supported_kinds;
-use rashomon_simulator::{Settings, WALK};
+use rashomon_simulator::Settings;
+use rashomon_simulator::internal::faults::walk::WALK;
+use rashomon_simulator::internal::scenario::choices::{ANY, Choices};
+use rashomon_simulator::internal::scenario::environment::kinds::supported_kinds;
 
 use super::RunOptions;
-use crate::campaign_runner::Failure;
 use crate::cli::shared::system::SelectedStore;
 
 const DEFAULT_RATE: f64 = 100.0;

@@ -4,16 +4,18 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use clap::{Args, ValueEnum};
-use rashomon_nemesis::verbs::to_current;
-use rashomon_report::document::{Block, Row, Styled, to_styled};
+use rashomon_nemesis::internal::language::verbs::to_current;
+use rashomon_report::internal::document::styled::Styled;
+use rashomon_report::internal::document::terminal::to_styled;
+use rashomon_report::internal::document::{Block, Row};
 
 use super::heal;
 use crate::cli::shared::signals::Signals;
 use crate::cli::shared::system::SelectedStore;
 use crate::cli::{fail, look, print, print_error, print_json, write_stderr};
+use crate::doctor::user_namespaces::apparmor_profile;
 use crate::doctor::{
-    Diagnosis, MOUNTS, ProbeReport, apparmor_profile, examine, find_program, is_relevant,
-    prevents_runs,
+    Diagnosis, MOUNTS, ProbeReport, examine, find_program, is_relevant, prevents_runs,
 };
 use crate::exit::Exit;
 

@@ -1,9 +1,9 @@
 //! `rashomon explain`: prints the definitions of the terms used in verdicts.
 
 use clap::Args;
-use rashomon_report::terminal::Ink;
-use rashomon_report::topics::{self, Topic};
-use rashomon_stores::catalogue::UnknownName;
+use rashomon_report::internal::document::look::Ink;
+use rashomon_report::internal::topics::{self, Topic};
+use rashomon_stores::internal::catalogue::UnknownName;
 
 use crate::cli::{look, print, print_error, print_json};
 use crate::exit::Exit;

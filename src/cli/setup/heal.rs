@@ -3,13 +3,14 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use rashomon_harness::run::run_dir::{RunDir, runs_needing_cleanup};
-use rashomon_harness::system::redaction::credentials;
-use rashomon_nemesis::{HealError, heal_with};
+use rashomon_harness::internal::run_files::redaction::credentials;
+use rashomon_harness::internal::run_files::run_dir::runs_needing_cleanup;
+use rashomon_harness::run::run_dir::RunDir;
+use rashomon_nemesis::internal::os::journal::heal::{HealError, heal_with};
 
 use crate::cli::shared::system::is_inside_sandbox;
 use crate::cli::{fail, print, print_error, write_stderr};
-use crate::doctor::heal_abandoned;
+use crate::doctor::scratch_dir::heal_abandoned;
 use crate::exit::Exit;
 
 /// Clean up the processes, mounts, networks and faults left by killed runs

@@ -5,7 +5,8 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use rashomon_harness::text_file;
+use rashomon_harness::internal::text::text_file;
+use rashomon_systems::internal::store_file::containers::compose::starter::store_file_for_compose;
 
 use crate::cli::{print, print_error};
 use crate::exit::Exit;
@@ -111,8 +112,7 @@ fn write_for_compose(compose: &Path, paths: &[PathBuf]) -> Result<(), Failure> {
             return Err(("`--from` writes only a store file".into(), Some(hint)));
         }
     };
-    let (text, notes) =
-        rashomon_systems::store_file_for_compose(compose, path).map_err(|error| (error, None))?;
+    let (text, notes) = store_file_for_compose(compose, path).map_err(|error| (error, None))?;
     let summary = format!(
         "describes the services of {}; complete it, then run `rashomon test --store {}`",
         compose.display(),

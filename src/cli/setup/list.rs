@@ -1,15 +1,16 @@
 //! `rashomon list`: lists the valid names for options such as `--store` and `--workload`.
 
 use clap::{Args, ValueEnum};
-use rashomon_checker::collections::Collection;
 use rashomon_checker::consistency::Guarantee;
-use rashomon_checker::model::Model;
-use rashomon_harness::guarantees::LINEARIZABLE;
-use rashomon_harness::workload;
+use rashomon_checker::internal::collections::Collection;
+use rashomon_checker::internal::model::built_in::Model;
+use rashomon_checker::internal::verdict::guarantees::LINEARIZABLE;
+use rashomon_harness::plan::WorkloadName;
 use rashomon_nemesis::FaultKind;
-use rashomon_report::terminal::Detail;
-use rashomon_stores::catalogue::{Mutant, Store};
-use rashomon_stores::raft::ReadMode;
+use rashomon_report::internal::document::look::Detail;
+use rashomon_stores::internal::catalogue::{Mutant, Store};
+use rashomon_stores::internal::raft::read::ReadMode;
+use rashomon_systems::internal::registry::{self, ALL, SystemEntry};
 
 use crate::cli::{look, print, print_json};
 use crate::exit::Exit;
@@ -61,7 +62,7 @@ pub(crate) fn run(arguments: &ListArguments) -> Exit {
         Some(Category::Bugs) => print_bugs(arguments),
         Some(category) => print_names(&names_in_category(category), arguments.json),
     }
-    let omitted: Vec<&str> = rashomon_systems::omitted().collect();
+    let omitted: Vec<&str> = registry::omitted().collect();
     if arguments.category == Some(Category::Stores) && !omitted.is_empty() {
         let names = omitted.join(", ");
         status!("not part of this build: {names}; each needs Linux and its Cargo feature");
@@ -98,16 +99,16 @@ fn names_in_category(category: Category) -> Vec<(String, String)> {
         }
         Category::Reads => ReadMode::ALL.map(|mode| pair(mode.name(), "")).into(),
         Category::Stores => {
-            let describe = |system: &rashomon_systems::SystemEntry| {
+            let describe = |system: &SystemEntry| {
                 let settings = match system.settings {
                     "" => String::new(),
                     settings => format!("; settings: {settings}"),
                 };
                 (system.name.to_owned(), format!("{}{settings}", system.summary))
             };
-            rashomon_systems::ALL.iter().map(describe).collect()
+            ALL.iter().map(describe).collect()
         }
-        Category::Workloads => workload::WorkloadName::all()
+        Category::Workloads => WorkloadName::all()
             .map(|it| match it.option_names().join(", ") {
                 options if options.is_empty() => pair(it.name, it.summary),
                 options => pair(it.name, &format!("{} (options: {options})", it.summary)),

@@ -3,14 +3,17 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use rashomon_harness::campaign::{Cell, Ending};
+use rashomon_campaign::internal::runner::records::record_with_verdict;
+use rashomon_harness::internal::search::triage::evidence::{Evidence, Line};
+use rashomon_harness::internal::search::triage::groups;
+use rashomon_harness::internal::search::triage::known::KnownIssues;
+use rashomon_harness::internal::search::triage::record::{Cell, Ending};
+use rashomon_harness::internal::search::triage::waived::Leftovers;
 use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_harness::triage::{self, Evidence, KnownIssues, Leftovers, Line};
-use rashomon_report::known as report;
-use rashomon_report::terminal::Detail;
+use rashomon_report::internal::document::look::Detail;
+use rashomon_report::internal::wording::known as report;
 
-use crate::campaign_runner::record_with_verdict;
 use crate::cli::look;
 
 #[derive(Clone, Debug, Default, Args)]
@@ -82,7 +85,7 @@ pub(crate) struct CheckedRun {
 impl CheckedRun {
     /// Formats the known issues, and the entries that would match the other violations.
     pub(crate) fn text(&self) -> String {
-        let groups = triage::group(&[self.line.as_run()]);
+        let groups = groups::group(&[self.line.as_run()]);
         let others = groups.iter().map(|it| (it.identity.title(None), it.identity.known_issue()));
         let has_passed = self.is_known && self.line.record.ending == Ending::Valid;
         let text = report::run_text(&self.leftovers, &Vec::from_iter(others), has_passed);

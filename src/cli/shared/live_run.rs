@@ -8,19 +8,20 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use clap::Args;
-pub(crate) use rashomon_campaign::options::RecoveryTimeout;
-use rashomon_harness::campaign::Ending;
-use rashomon_harness::facts::{OUTPUT_HEADING, Warning};
+use rashomon_harness::internal::facts::findings::OUTPUT_HEADING;
+use rashomon_harness::internal::facts::notes::Warning;
+use rashomon_harness::internal::live_run::live::Tally;
+use rashomon_harness::internal::plan::store_name::as_given;
+use rashomon_harness::internal::search::triage::record::Ending;
 use rashomon_harness::judge::Judged;
-use rashomon_harness::plan::{Plan, as_given};
+use rashomon_harness::plan::Plan;
 use rashomon_harness::results::Results;
-use rashomon_harness::run::live::Tally;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::run::{Finished, Runner, RunnerError};
 use rashomon_harness::system::System;
-use rashomon_nemesis::shortage::Shortage;
+use rashomon_nemesis::internal::os::shortage::Shortage;
+use rashomon_report::internal::terminal::run_summary::format_run;
 use rashomon_report::save;
-use rashomon_report::terminal;
 
 use super::known::KnownOption;
 use super::progress::Progress;
@@ -115,10 +116,10 @@ pub(crate) fn report_run(
     let is_shown = output.known.is_shown();
     let known = if is_shown { checked.text() } else { String::new() };
     if output.json {
-        write_stderr(terminal::format_run(&judged.results, &plain_look()) + known);
+        write_stderr(format_run(&judged.results, &plain_look()) + known);
         print_results(&judged.results);
     } else {
-        print(terminal::format_run(&judged.results, &look()) + known);
+        print(format_run(&judged.results, &look()) + known);
     }
     let record = &checked.line.record;
     exit.worst(write_junit(output.junit.as_deref(), &[&checked.line], record.ending, &record.why))

@@ -4,7 +4,7 @@ pub(crate) mod known;
 pub(crate) mod live_run;
 pub(crate) mod progress;
 #[cfg(target_os = "linux")]
-pub(crate) mod sandbox;
+mod sandbox;
 pub(crate) mod shards;
 pub(crate) mod signals;
 pub(crate) mod system;

@@ -9,13 +9,13 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressStyle};
-use rashomon_harness::commands::Commands;
-use rashomon_harness::figures::many;
+use rashomon_harness::internal::live_run::live::{Tally, Watcher};
+use rashomon_harness::internal::text::figures::many;
+use rashomon_harness::internal::workload::commands::Commands;
 use rashomon_harness::plan::Plan;
-use rashomon_harness::run::live::{Tally, Watcher};
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_nemesis::FaultPlan;
-use rashomon_report::terminal::Detail;
+use rashomon_report::internal::document::look::Detail;
 
 /// Interval between progress lines when standard error is not a terminal.
 const PROGRESS_LINE_INTERVAL: Duration = Duration::from_secs(5);

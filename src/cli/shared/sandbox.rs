@@ -12,11 +12,14 @@ use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 
 use rashomon_harness::system::{System, SystemError};
-use rashomon_nemesis::hosts::{
-    Protection, SandboxGuard, privileged_sandbox, sandbox, sandbox_with_user_ids,
-    sandbox_without_namespaces,
+use rashomon_nemesis::internal::inject::hosts::loopback::protection::Protection;
+use rashomon_nemesis::internal::inject::hosts::loopback::sandbox::{
+    SandboxGuard, sandbox_without_namespaces,
 };
-use rashomon_nemesis::{Tool, can_mount_volumes};
+use rashomon_nemesis::internal::inject::hosts::sandbox::{
+    privileged_sandbox, sandbox, sandbox_with_user_ids,
+};
+use rashomon_nemesis::internal::os::tool::{Tool, can_mount_volumes};
 use rustix::process::{Signal, getpid, kill_process};
 use tokio::process::Command;
 use tokio::signal::unix::{SignalKind, signal};
@@ -24,7 +27,8 @@ use tokio::signal::unix::{SignalKind, signal};
 use super::signals::first_hangup;
 use super::system::{INSIDE_SANDBOX_VARIABLE, is_inside_sandbox};
 use crate::cli::{print_error, write_stderr};
-use crate::doctor::{check_namespaces, describe_protection};
+use crate::doctor::network_probes::describe_protection;
+use crate::doctor::user_namespaces::check_namespaces;
 use crate::exit::Exit;
 
 /// Single-byte messages between the processes inside and outside the sandbox.

@@ -6,15 +6,15 @@
 use std::path::{Path, PathBuf};
 use std::{fmt, fs};
 
-use rashomon_checker::verdict::Finding;
-use rashomon_harness::campaign::Shard;
-use rashomon_harness::run::run_dir::create_output_directory;
-use rashomon_harness::text_file;
-use rashomon_harness::version::Versioned;
+use rashomon_campaign::internal::output::OutputKind;
+use rashomon_checker::internal::common::sort;
+use rashomon_checker::internal::verdict::finding::Finding;
+use rashomon_harness::internal::run_files::run_dir::create_output_directory;
+use rashomon_harness::internal::run_files::version::Versioned;
+use rashomon_harness::internal::search::campaign::plan::Shard;
+use rashomon_harness::internal::text::text_file;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-
-use crate::output::OutputKind;
 
 type Fallible<T> = Result<T, Box<dyn std::error::Error>>;
 
@@ -39,7 +39,7 @@ pub(crate) fn merge<M: Mergeable>(directories: &[PathBuf]) -> Fallible<Option<M>
     for directory in directories {
         parts.extend(M::read(directory)?);
     }
-    rashomon_checker::sort::by(&mut parts, M::position);
+    sort::by(&mut parts, M::position);
     let mut parts = parts.into_iter();
     let Some(mut merged) = parts.next() else { return Ok(None) };
     parts.try_for_each(|part| merged.add(part)).map_err(|[one, other]| {

@@ -5,11 +5,14 @@ use std::str::FromStr;
 use std::sync::{Arc, OnceLock};
 use std::{env, fmt, io};
 
-use rashomon_harness::plan;
+use rashomon_harness::internal::plan::request;
+use rashomon_harness::internal::text::text_file::is_toml;
 use rashomon_harness::system::{Profile, System, Unsuitable};
-use rashomon_stores::catalogue::Store;
-use rashomon_stores::raft::{Election, ReadMode};
-use rashomon_systems::UnknownSystem;
+use rashomon_stores::internal::catalogue::Store;
+use rashomon_stores::internal::raft::read::ReadMode;
+use rashomon_stores::internal::raft::settings::Election;
+use rashomon_systems::internal::registry::{self, UnknownSystem};
+use rashomon_systems::internal::store_file;
 
 use crate::cli::setup::heal;
 use crate::exit::Exit;
@@ -60,7 +63,7 @@ impl SelectedStore {
         &self,
         requested: Option<u16>,
     ) -> Result<(u16, Profile), String> {
-        plan::profile(&*self.0, requested).map_err(|error| error.0)
+        request::profile(&*self.0, requested).map_err(|error| error.0)
     }
 
     /// Returns the store with `command` as its client. Only a store defined by a TOML file supports
@@ -68,7 +71,7 @@ impl SelectedStore {
     pub(crate) fn with_client(&self, command: &str) -> Result<Self, Box<dyn std::error::Error>> {
         let name = self.0.name();
         let (file, _) = name.split_once(':').unwrap_or((&name, ""));
-        if !rashomon_harness::text_file::is_toml(file) {
+        if !is_toml(file) {
             let hint = "pass a TOML store file to --store, such as store.toml";
             return Err(format!("--client: {name} has a built-in client; {hint}").into());
         }
@@ -81,7 +84,7 @@ impl SelectedStore {
 
     /// Whether the store is a store file, or stands for one.
     pub(crate) fn is_file(&self) -> bool {
-        rashomon_systems::is_store_file(&self.1)
+        store_file::is_file(&self.1)
     }
 
     /// Returns the store with nodes that may change the user's files.
@@ -123,9 +126,9 @@ impl SelectedStore {
 
     /// Checks that `bug`, if given, can be planted in this store.
     pub(crate) fn check_bug(&self, bug: Option<&str>) -> Result<(), String> {
-        let Err(Unsuitable(error)) = plan::check_bug(&*self.0, bug) else { return Ok(()) };
+        let Err(Unsuitable(error)) = request::check_bug(&*self.0, bug) else { return Ok(()) };
         let has_bug = |name: &&str| {
-            rashomon_systems::find(name).is_ok_and(|store| plan::check_bug(&*store, bug).is_ok())
+            registry::find(name).is_ok_and(|store| request::check_bug(&*store, bug).is_ok())
         };
         let others = Vec::from_iter(Store::ALL.iter().map(|store| store.name()).filter(has_bug));
         if others.is_empty() {
@@ -151,7 +154,7 @@ impl FromStr for SelectedStore {
     type Err = UnknownSystem;
 
     fn from_str(text: &str) -> Result<Self, UnknownSystem> {
-        let store = rashomon_systems::find(text)?;
+        let store = registry::find(text)?;
         // The name has variables in place of the text's secrets.
         let text = if store.name().contains("{env:") { store.name() } else { text.to_owned() };
         Ok(SelectedStore(store, text))
@@ -161,6 +164,9 @@ impl FromStr for SelectedStore {
 #[cfg(test)]
 mod tests {
     use std::time::Duration;
+
+    use rashomon_harness::internal::plan::request::{Request, check_schedule};
+    use rashomon_systems::internal::registry;
 
     use super::*;
 
@@ -176,9 +182,9 @@ mod tests {
         assert_eq!(nodes("single", None), Ok(1));
         assert!(nodes("single", Some(3)).is_err() && nodes("eventual:r=4", Some(3)).is_err());
         let kinds = |store, requested: Option<&str>| {
-            let mut request = plan::Request::default();
+            let mut request = Request::default();
             request.nemesis = requested.map(|text| text.parse().expect("kinds of fault"));
-            let system = rashomon_systems::find(store).expect(store);
+            let system = registry::find(store).expect(store);
             request.plan(&*system).map(|plan| plan.faults.kinds().to_string())
         };
         assert_eq!(kinds("raft", None), Ok("partition".into()));
@@ -194,7 +200,7 @@ mod tests {
         let check = |store: &str, steps: &str| {
             let (nodes, profile) = nodes_and_profile(store, None).expect("a valid store");
             let schedule = steps.parse().expect("a schedule");
-            plan::check_schedule(&schedule, &profile, nodes, Duration::from_secs(5))
+            check_schedule(&schedule, &profile, nodes, Duration::from_secs(5))
                 .map_err(|error| error.0)
         };
         assert_eq!(check("raft", "at 2s add"), Ok(()));

@@ -2,8 +2,8 @@
 
 mod progress;
 mod settings;
-pub(super) mod shards;
-pub(super) mod shrink;
+pub(crate) mod shards;
+pub(crate) mod shrink;
 mod summary;
 
 use std::fs;
@@ -16,25 +16,31 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use rashomon_harness::campaign::Shard;
-use rashomon_harness::comparison::summary::MeasuredRun;
-use rashomon_harness::run::fault_log::SEQUENCE;
-use rashomon_harness::shell::quote;
+use rashomon_campaign::internal::options::parse_seeds;
+use rashomon_campaign::internal::output::OutputKind;
+use rashomon_checker::internal::common::text::quote;
+use rashomon_harness::internal::run::fault_log::SEQUENCE;
+use rashomon_harness::internal::search::campaign::plan::Shard;
+use rashomon_harness::internal::search::comparison::measured_run::MeasuredRun;
+use rashomon_report::internal::document::look::Detail;
+use rashomon_report::internal::terminal::run_summary::format_run;
+use rashomon_simulator::explore::ExploreOptions;
+use rashomon_simulator::internal::output::labels;
+use rashomon_simulator::internal::output::recorded::RecordOptions;
+use rashomon_simulator::internal::scenario::file::ScenarioFile;
+use rashomon_simulator::internal::search::explore::explore_and_survey;
+use rashomon_simulator::internal::search::replay::{Search, Stored};
+use rashomon_simulator::internal::system::Stores;
+use rashomon_simulator::internal::verdict::check::run_scenario;
+use rashomon_simulator::verdict::{CheckedRun, SeedError};
+use rashomon_simulator::{Scenario, Settings, Simulated};
 use rashomon_stores::replica::NodeId;
 
 use super::run_options::ids_of;
 use super::shared::signals::Signals;
 use super::{fail, look, print, print_error, print_results};
 use crate::exit::Exit;
-use crate::output::OutputKind;
 use progress::Progress;
-use rashomon_report::terminal::{self, Detail};
-use rashomon_simulator::explore::{self, explore_and_survey};
-use rashomon_simulator::labels;
-use rashomon_simulator::replay::{Search, Stored};
-use rashomon_simulator::scenario::ScenarioFile;
-use rashomon_simulator::verdict::{CheckedRun, SeedError, run_scenario};
-use rashomon_simulator::{RecordOptions, Scenario, Settings, Simulated, Stores};
 use settings::SettingsArguments;
 use shards::ShardedSeeds;
 use summary::Summary;
@@ -95,7 +101,7 @@ pub(super) struct RepeatedRun {
 /// # Errors
 /// Returns a message that shows the expected syntax.
 pub fn seeds(text: &str) -> Result<RangeInclusive<u64>, String> {
-    rashomon_campaign::options::parse_seeds(text)
+    parse_seeds(text)
 }
 
 /// The simulations requested on the command line.
@@ -238,7 +244,7 @@ fn run_single_scenario(
         if look().detail == Detail::Verbose {
             print(format!("\n{}", summary::describe_scenario(&run.scenario)));
         }
-        print(terminal::format_run(results, &look()));
+        print(format_run(results, &look()));
     }
     print_speed(run.recorded.virtual_ns, run.recorded.simulated, elapsed);
     Ok(exit)
@@ -278,7 +284,7 @@ fn run_seed_range(settings: &Settings, arguments: &SimArguments) -> CommandResul
     let started = Instant::now();
     let (stop, done) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
     let signals = Signals::listen_on_thread(stop.clone())?;
-    let options = explore::ExploreOptions {
+    let options = ExploreOptions {
         jobs: arguments.jobs.map_or_else(cpus, usize::from),
         keep_going: arguments.keep_going,
         stop: &stop,

@@ -3,10 +3,10 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use rashomon_campaign::internal::runner::Failure;
 use rashomon_simulator::Settings;
-use rashomon_stores::raft::ReadMode;
+use rashomon_stores::internal::raft::read::ReadMode;
 
-use crate::campaign_runner::Failure;
 use crate::cli::run_options::RunOptions;
 
 #[derive(Clone, Debug, Args)]

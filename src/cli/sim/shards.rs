@@ -6,10 +6,10 @@ use std::path::Path;
 use std::time::SystemTime;
 
 use rashomon_checker::VerdictKind;
-use rashomon_harness::campaign::Shard;
+use rashomon_harness::internal::search::campaign::plan::Shard;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_nemesis::verbs;
-use rashomon_report::summary::SummaryView;
+use rashomon_nemesis::internal::language::verbs;
+use rashomon_report::internal::summary::SummaryView;
 use rashomon_simulator::Settings;
 use serde::{Deserialize, Serialize};
 

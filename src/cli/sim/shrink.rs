@@ -7,26 +7,31 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
 use clap::Args;
-use rashomon_nemesis::parse_duration;
+use rashomon_campaign::internal::output::{OutputKind, SHRUNK_SCENARIO_HEADER};
+use rashomon_campaign::internal::runner::Failure;
+use rashomon_checker::internal::common::text::quote;
+use rashomon_harness::internal::text::text_file;
+use rashomon_harness::results::Results;
+use rashomon_nemesis::internal::language::duration::parse_duration;
+use rashomon_report::internal::terminal::proof::counterexample_in;
+use rashomon_simulator::explore::ExploreOptions;
+use rashomon_simulator::internal::scenario::file::ScenarioFile;
+use rashomon_simulator::internal::scenario::tuning::Tuning;
+use rashomon_simulator::internal::search::explore::explore;
+use rashomon_simulator::internal::search::shrink::shrink_until;
+use rashomon_simulator::internal::system::Stores;
+use rashomon_simulator::shrink::{Shrunk, Size};
+use rashomon_simulator::{Scenario, Settings};
 use serde::Serialize;
 
 use super::progress::Progress;
 use super::settings::SettingsArguments;
 use super::summary::SCHEMA;
 use super::{cpus, read_scenario};
-use crate::campaign_runner::Failure;
 use crate::cli::run_options::ids_of;
 use crate::cli::shared::signals::Signals;
 use crate::cli::{fail, hunt, print, print_results};
 use crate::exit::Exit;
-use crate::output::{OutputKind, SHRUNK_SCENARIO_HEADER};
-use rashomon_harness::results::Results;
-use rashomon_harness::shell::quote;
-use rashomon_report::terminal;
-use rashomon_simulator::explore::{ExploreOptions, explore};
-use rashomon_simulator::scenario::ScenarioFile;
-use rashomon_simulator::shrink::{Shrunk, Size, shrink_until};
-use rashomon_simulator::{Scenario, Settings, Stores, Tuning};
 
 /// Minimise a violation to a small scenario or a short fault schedule
 ///
@@ -175,7 +180,7 @@ fn save_and_print(
         shrunk.run.judged.results.why.replace('\n', " "),
         ScenarioFile::text(&shrunk.run.scenario)
     );
-    let written = rashomon_harness::text_file::replace(file, text);
+    let written = text_file::replace(file, text);
     written.map_err(|error| format!("cannot write {}: {error}", file.display()))?;
     let replay = format!("rashomon sim --scenario {}", quote(file.display()));
     shrunk.run.judged.results.reproduce.clone_from(&replay);
@@ -197,7 +202,7 @@ fn save_and_print(
         return Ok(Exit::Violation);
     }
     let mut out = String::new();
-    out += &terminal::counterexample_in(results, crate::cli::look().detail);
+    out += &counterexample_in(results, crate::cli::look().detail);
     out += "\n";
     out += "            faults  nodes  clients  operations  seconds\n";
     for (name, size) in [("from", from), ("to", to)] {

@@ -3,21 +3,28 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
+use rashomon_checker::VerdictKind;
+use rashomon_harness::internal::judge::signature::Signature;
+use rashomon_harness::internal::run::fault_log::SEQUENCE;
+use rashomon_harness::internal::search::campaign::summary::Counts;
+use rashomon_harness::internal::search::campaign::survey::{Survey, SurveyedKind};
+use rashomon_harness::internal::text::figures::{count, many};
+use rashomon_harness::results::Results;
+use rashomon_harness::run::run_dir::RunDir;
+use rashomon_nemesis::internal::language::verbs;
+use rashomon_report::internal::document::terminal::to_plain_text;
+use rashomon_report::internal::document::{Block, Row};
+use rashomon_report::internal::summary::SummaryView;
+use rashomon_report::internal::summary::entry::Entry;
+use rashomon_report::internal::summary::fact::Fact;
+use rashomon_report::internal::terminal::proof::counterexample_for_summary;
+use rashomon_simulator::Scenario;
+use rashomon_simulator::explore::Exploration;
+use rashomon_simulator::internal::output::labels;
+use rashomon_simulator::internal::search::explore::Coverage;
 use serde::{Deserialize, Serialize};
 
 use crate::cli::{look, print, print_results};
-use rashomon_harness::campaign::{Counts, Signature, Survey, SurveyedKind};
-use rashomon_harness::figures::{count, many};
-use rashomon_harness::results::{Results, VerdictKind};
-use rashomon_harness::run::fault_log::SEQUENCE;
-use rashomon_harness::run::run_dir::RunDir;
-use rashomon_nemesis::verbs;
-use rashomon_report::document::{Block, Row, to_plain_text};
-use rashomon_report::summary::{Entry, Fact, SummaryView};
-use rashomon_report::terminal;
-use rashomon_simulator::Scenario;
-use rashomon_simulator::explore::{Coverage, Exploration};
-use rashomon_simulator::labels;
 
 /// Schema version of the `--json` output of `rashomon sim --seeds` and `rashomon shrink`.
 pub(super) const SCHEMA: u32 = 2;
@@ -183,7 +190,7 @@ fn first_entry(results: &Results, kind: Option<&SurveyedKind>, coverage: &Covera
     let mut facts = vec![Fact::example(format!("seed {}: {}", results.plan.seed, results.why))];
     // A run that violates an invariant may also have an anomaly that the store allows.
     if results.first_violated().is_some() {
-        facts.push(Fact::counterexample(&terminal::counterexample_for_summary(results)));
+        facts.push(Fact::counterexample(&counterexample_for_summary(results)));
     }
     if let Some(cause) = &results.cause {
         facts.extend([
@@ -297,6 +304,8 @@ fn list_seeds(seeds: &[u64]) -> String {
 
 #[cfg(test)]
 mod tests {
+    use rashomon_report::internal::document::terminal::to_plain_text;
+
     use super::*;
 
     #[test]

@@ -38,22 +38,22 @@ pub struct Dotted {
 
 impl Dotted {
     /// Returns `true` if the set contains `dot`.
-    pub fn contains(&self, dot: Dot) -> bool {
+    pub(crate) fn contains(&self, dot: Dot) -> bool {
         dot.count <= self.vector.get(dot.node) || self.dots.contains(&dot)
     }
 
     /// Returns `true` if this set is a superset of `other`.
-    pub fn covers(&self, other: &Dotted) -> bool {
+    pub(crate) fn covers(&self, other: &Dotted) -> bool {
         self.vector.covers(&other.vector) && other.dots.iter().all(|dot| self.contains(*dot))
     }
 
     /// Returns `true` if the set contains no updates.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.vector.is_empty() && self.dots.is_empty()
     }
 
     /// Adds a single update.
-    pub fn add(&mut self, dot: Dot) {
+    pub(crate) fn add(&mut self, dot: Dot) {
         if !self.contains(dot) {
             self.dots.insert(dot);
             self.move_contiguous_dots_into_vector();
@@ -62,7 +62,7 @@ impl Dotted {
 
     /// Adds `dot` and all earlier updates of the same node. The node that made the update calls
     /// this, because it has seen all its own updates.
-    pub fn learn(&mut self, dot: Dot) {
+    pub(crate) fn learn(&mut self, dot: Dot) {
         self.vector.learn(dot.node, dot.count);
         self.move_contiguous_dots_into_vector();
     }
@@ -79,7 +79,7 @@ impl Dotted {
     }
 
     /// Adds all updates in `other`.
-    pub fn merge(&mut self, other: &Dotted) {
+    pub(crate) fn merge(&mut self, other: &Dotted) {
         self.vector.merge(&other.vector);
         self.dots.extend(&other.dots);
         self.move_contiguous_dots_into_vector();

@@ -26,7 +26,7 @@ pub struct Stamp {
 
 impl Stamp {
     /// Returns the physical component.
-    pub fn time(self) -> Duration {
+    pub(crate) fn time(self) -> Duration {
         Duration::from_nanos(self.physical)
     }
 
@@ -65,31 +65,32 @@ impl FromStr for Stamp {
 
 /// A node's hybrid logical clock.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Clock {
+pub(crate) struct Clock {
     last: Stamp,
 }
 
 impl Clock {
     /// Creates a clock that resumes after `last`, such as the last timestamp persisted before a
     /// restart.
-    pub fn after(last: Stamp) -> Self {
+    pub(crate) fn after(last: Stamp) -> Self {
         Clock { last }
     }
 
     /// Returns the clock's most recent timestamp.
-    pub fn last(&self) -> Stamp {
+    #[cfg(test)]
+    pub(crate) fn last(&self) -> Stamp {
         self.last
     }
 
     /// Returns the timestamp for a local or send event at physical time `now`.
-    pub fn tick(&mut self, now: Duration) -> Stamp {
+    pub(crate) fn tick(&mut self, now: Duration) -> Stamp {
         let now = Stamp { physical: saturating_nanos(now), logical: 0 };
         self.last = now.max(self.last.next());
         self.last
     }
 
     /// Returns the timestamp for receiving a message with timestamp `sent`.
-    pub fn receive(&mut self, now: Duration, sent: Stamp) -> Stamp {
+    pub(crate) fn receive(&mut self, now: Duration, sent: Stamp) -> Stamp {
         self.last = self.last.max(sent);
         self.tick(now)
     }

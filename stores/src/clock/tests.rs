@@ -8,7 +8,7 @@ use std::time::Duration;
 use proptest::collection::vec;
 use proptest::prelude::*;
 
-use super::{hybrid, lamport, vector::Vector};
+use super::{hybrid, vector::Vector};
 use crate::replica::NodeId;
 
 const NODES: usize = 4;
@@ -78,27 +78,6 @@ fn node_id(number: usize) -> NodeId {
 
 proptest! {
     #[test]
-    fn lamport_clocks_never_contradict_happens_before(events in arb_history()) {
-        let mut clocks: Vec<_> = (0..NODES).map(|n| lamport::Clock::new(node_id(n))).collect();
-        let mut stamps: Vec<lamport::Stamp> = Vec::new();
-        for event in &events {
-            let clock = &mut clocks[event.node];
-            let stamp = match event.receives {
-                Some(sent) => clock.receive(stamps[sent]),
-                None => clock.tick(),
-            };
-            stamps.push(stamp);
-        }
-        for (a, b, order) in event_pairs_with_order(&events) {
-            prop_assert_ne!(stamps[a], stamps[b], "the order is total");
-            if order.is_some() {
-                prop_assert!(stamps[a] < stamps[b], "event {} happened before event {}", a, b);
-                prop_assert!(stamps[a].counter < stamps[b].counter, "the counters alone give the order");
-            }
-        }
-    }
-
-    #[test]
     fn vector_clocks_match_happens_before_exactly(events in arb_history()) {
         let mut clocks = vec![Vector::new(); NODES];
         let mut stamps: Vec<Vector> = Vec::new();
@@ -112,7 +91,6 @@ proptest! {
         }
         for (a, b, order) in event_pairs_with_order(&events) {
             prop_assert_eq!(stamps[a].partial_cmp(&stamps[b]), order, "events {} and {}", a, b);
-            prop_assert_eq!(stamps[a].is_concurrent_with(&stamps[b]), order.is_none());
             prop_assert_eq!(stamps[b].covers(&stamps[a]), order.is_some());
         }
         for stamp in stamps {

@@ -64,17 +64,12 @@ impl Vector {
     }
 
     /// Returns `true` if `other <= self` in every component.
-    pub fn covers(&self, other: &Vector) -> bool {
+    pub(crate) fn covers(&self, other: &Vector) -> bool {
         other.0.iter().all(|(node, count)| self.get(*node) >= *count)
     }
 
-    /// Returns `true` if neither vector covers the other.
-    pub fn is_concurrent_with(&self, other: &Vector) -> bool {
-        self.partial_cmp(other).is_none()
-    }
-
     /// Returns `true` if all counters are zero.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 

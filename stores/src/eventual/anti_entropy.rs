@@ -8,12 +8,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rand::RngExt;
 
+use super::Eventual;
+use super::events::Note;
 use super::message::Body;
 use super::mutants::Bug;
 use super::object::Object;
-use super::{Eventual, Note};
 use crate::kv::Key;
-use crate::replica::{Effects, NodeId};
+use crate::replica::NodeId;
+use crate::replica::effects::Effects;
 
 impl Eventual {
     /// Starts an anti-entropy exchange by sending the Merkle tree's leaf hashes to a random peer.

@@ -12,8 +12,12 @@ use super::object::{Object, Replaced, Version};
 use super::settings::Conflicts;
 use super::{Eventual, LocalUpdate};
 use crate::clock::dotted::Dotted;
-use crate::kv::{self, APPENDED_MAX, Context, Key, Op, Output, Rejection, Value};
-use crate::replica::{Effects, Refusal};
+use crate::kv::context::Context;
+use crate::kv::value::APPENDED_MAX;
+use crate::kv::value::Value;
+use crate::kv::{self, Key, Op, Output, Rejection};
+use crate::replica::Refusal;
+use crate::replica::effects::Effects;
 
 /// The result of a command.
 #[derive(Debug)]

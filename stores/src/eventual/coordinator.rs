@@ -16,13 +16,17 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::commands::CommandResult;
+use super::events::Note;
 use super::message::Body;
 use super::mutants::Bug;
 use super::object::Object;
-use super::{Conflicts, Eventual, Note, RespondedNodes};
+use super::settings::Conflicts;
+use super::{Eventual, RespondedNodes};
 use crate::clock::dotted::Dotted;
-use crate::kv::{Command, Context, Key, Op, Output};
-use crate::replica::{Effects, NodeId, Refusal, Request, RequestId, Time};
+use crate::kv::context::Context;
+use crate::kv::{Command, Key, Op, Output};
+use crate::replica::effects::Effects;
+use crate::replica::{NodeId, Refusal, Request, RequestId, Time};
 
 /// A client request that is waiting for responses from other replicas.
 #[derive(Clone, Debug)]

@@ -10,12 +10,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::Eventual;
+use super::events::Note;
 use super::message::Body;
 use super::mutants::Bug;
 use super::object::Object;
-use super::{Eventual, Note};
 use crate::kv::Key;
-use crate::replica::{Effects, NodeId, Time};
+use crate::replica::effects::Effects;
+use crate::replica::{NodeId, Time};
 
 /// Maximum number of unacknowledged keys that hinted handoff resends to one peer at a time.
 const HANDOFF_BATCH_MAX: usize = 64;

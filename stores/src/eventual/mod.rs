@@ -33,17 +33,16 @@
 //! whole, so each addition to a set costs as much as the whole set. Writes have no total order, so
 //! there is no session table: a retried write may count twice, and clients retry only after a
 //! definite failure.
-#![doc(hidden)]
 
 mod anti_entropy;
 mod commands;
 mod coordinator;
-mod events;
+pub mod events;
 mod hinted_handoff;
 mod merkle_tree;
 pub mod message;
 pub mod mutants;
-pub mod object;
+pub(crate) mod object;
 pub mod settings;
 #[cfg(test)]
 mod tests;
@@ -60,18 +59,20 @@ use serde::{Deserialize, Serialize};
 
 use crate::clock::dotted::Dot;
 use crate::clock::hybrid::{Clock, Stamp};
-use crate::kv::{Key, Value};
+use crate::kv::Key;
+use crate::kv::value::Value;
+use crate::replica::effects::Effects;
 use crate::replica::{
-    Effects, Input, NodeId, RecoverError, Replica, Setup, Slot, Status, Ticket, Time, Write,
+    Input, NodeId, RecoverError, Replica, Setup, Slot, Status, Ticket, Time, Write,
 };
 use coordinator::PendingRequest;
-pub use events::Note;
+use events::Note;
 use hinted_handoff::HandoffHints;
 use merkle_tree::MerkleTree;
 use message::{Body, Message};
 use mutants::Bug;
 use object::{Object, Rule};
-pub use settings::{Conflicts, Settings};
+use settings::Settings;
 use tombstones::TombstoneGcState;
 
 /// Configuration options of an eventual store node.
@@ -153,7 +154,7 @@ const NODE_METADATA_SLOT: Slot = Slot::Numbered(0, 0);
 const OBJECTS_NAMESPACE: u8 = 1;
 
 /// Returns the storage key under which the state of `key` is persisted.
-pub fn slot(key: &Key) -> Slot {
+pub(crate) fn slot(key: &Key) -> Slot {
     Slot::Named(OBJECTS_NAMESPACE, key.clone())
 }
 

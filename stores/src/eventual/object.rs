@@ -24,7 +24,9 @@ use super::mutants::Bug;
 use super::settings::Conflicts;
 use crate::clock::dotted::{Dot, Dotted};
 use crate::clock::hybrid::Stamp;
-use crate::kv::{Context, Output, Value};
+use crate::kv::Output;
+use crate::kv::context::Context;
+use crate::kv::value::Value;
 use crate::replica::NodeId;
 
 /// One version of a register; a null value is a tombstone.
@@ -56,7 +58,7 @@ pub struct Tally {
 
 /// The settings that determine how two states of a key are merged.
 #[derive(Clone, Copy, Debug)]
-pub struct Rule {
+pub(crate) struct Rule {
     /// The conflict resolution policy for concurrent writes.
     pub conflicts: Conflicts,
     /// The planted bug to enable, if any.
@@ -66,7 +68,7 @@ pub struct Rule {
 /// The existing versions that a write overwrites, in a store that keeps concurrent values as
 /// siblings.
 #[derive(Clone, Copy, Debug)]
-pub enum Replaced<'a> {
+pub(crate) enum Replaced<'a> {
     /// All versions that the client has seen.
     Seen(&'a Dotted),
     /// Only the version with this update ID (dot), if any.
@@ -92,7 +94,7 @@ pub struct Object {
 
 impl Object {
     /// Merges another state of the same key: the result is the least upper bound of both.
-    pub fn merge(&mut self, other: &Object, rule: Rule) {
+    pub(crate) fn merge(&mut self, other: &Object, rule: Rule) {
         match rule.conflicts {
             Conflicts::LastWriter => self.merge_last_writer_wins(other, rule),
             Conflicts::Siblings => self.merge_siblings(other, rule),
@@ -157,7 +159,7 @@ impl Object {
     }
 
     /// Applies a local write to the register, superseding the versions in `replaced`.
-    pub fn write(&mut self, version: Version, replaced: Replaced<'_>, rule: Rule) {
+    pub(crate) fn write(&mut self, version: Version, replaced: Replaced<'_>, rule: Rule) {
         let dot = version.dot;
         self.remove_replaced(&version, replaced, rule);
         if rule.conflicts == Conflicts::Siblings || self.versions.is_empty() {
@@ -196,12 +198,12 @@ impl Object {
 
     /// Returns the version with the latest timestamp. A compare-and-set compares its expected value
     /// with this version.
-    pub fn latest(&self) -> Option<&Version> {
+    pub(crate) fn latest(&self) -> Option<&Version> {
         self.versions.iter().max_by_key(|version| version.last_writer_key())
     }
 
     /// Returns the output of a read: the set, the counter, or the register's value or siblings.
-    pub fn value(&self) -> Output {
+    pub(crate) fn value(&self) -> Output {
         if !self.elements.is_empty() {
             return Output::Value(Value::list(self.elements.iter().cloned()));
         }
@@ -222,7 +224,7 @@ impl Object {
     }
 
     /// Returns the counter's value, clamped to the range of `i64`.
-    pub fn sum(&self) -> i64 {
+    fn sum(&self) -> i64 {
         let total: i128 = self
             .tallies
             .values()
@@ -232,24 +234,24 @@ impl Object {
     }
 
     /// Returns the causal context for a client that reads this state.
-    pub fn context(&self) -> Context {
+    pub(crate) fn context(&self) -> Context {
         let latest = self.versions.iter().map(|version| version.at).max().unwrap_or_default();
         Context { seen: self.seen.clone(), latest }
     }
 
     /// Returns `true` if the key is a set or a counter.
-    pub fn is_set_or_counter(&self) -> bool {
+    pub(crate) fn is_set_or_counter(&self) -> bool {
         !self.elements.is_empty() || !self.tallies.is_empty()
     }
 
     /// Returns `true` if the state holds nothing but tombstones.
-    pub fn is_tombstone(&self) -> bool {
+    pub(crate) fn is_tombstone(&self) -> bool {
         !self.is_set_or_counter()
             && self.versions.iter().all(|version| version.value == Value::Null)
     }
 
     /// Returns a hash of `key` and its state, by which replicas compare states.
-    pub fn digest(&self, key: &str) -> u64 {
+    pub(crate) fn digest(&self, key: &str) -> u64 {
         let mut hasher = FnvHasher::default();
         key.hash(&mut hasher);
         self.hash(&mut hasher);

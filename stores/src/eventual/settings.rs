@@ -36,7 +36,7 @@ pub struct Settings {
 
 impl Settings {
     /// The weakest guarantees: R = W = 1, last writer wins, and no sessions. Hinted handoff is on.
-    pub const DEFAULT: Settings = Settings {
+    pub(crate) const DEFAULT: Settings = Settings {
         conflicts: Conflicts::LastWriter,
         reads: 1,
         writes: 1,
@@ -48,7 +48,7 @@ impl Settings {
     ///
     /// # Errors
     /// Fails if the read or write quorum is larger than the cluster.
-    pub fn check(&self, nodes: usize) -> Result<(), QuorumTooLarge> {
+    pub(crate) fn check(&self, nodes: usize) -> Result<(), QuorumTooLarge> {
         let required = usize::from(self.reads.max(self.writes));
         if required <= nodes { Ok(()) } else { Err(QuorumTooLarge { settings: *self, nodes }) }
     }

@@ -3,7 +3,8 @@
 use std::collections::VecDeque;
 
 use super::*;
-use crate::kv::{Command, Context, Op, Output};
+use crate::kv::context::Context;
+use crate::kv::{Command, Op, Output};
 use crate::replica::{Effect, Refusal, Reply, Request, RequestId};
 
 struct Cluster {

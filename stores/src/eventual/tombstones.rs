@@ -17,7 +17,8 @@ use super::mutants::Bug;
 use super::object::Object;
 use super::{Eventual, RespondedNodes};
 use crate::kv::Key;
-use crate::replica::{Effects, NodeId, Time};
+use crate::replica::effects::Effects;
+use crate::replica::{NodeId, Time};
 
 /// Maximum number of tombstones that one garbage collection pass asks the peers about. The same
 /// limit applies to the tombstones that it removes.

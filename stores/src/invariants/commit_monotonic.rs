@@ -6,8 +6,8 @@
 use std::ops::RangeInclusive;
 
 use crate::raft::log::Index;
-use crate::replica::{NodeId, NodeMap};
-
+use crate::replica::NodeId;
+use crate::replica::node_collections::NodeMap;
 use crate::witness::InvariantViolation;
 
 /// Each node's highest commit index since it last started.

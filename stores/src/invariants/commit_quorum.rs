@@ -12,8 +12,10 @@ use crate::raft::Raft;
 use crate::raft::log::{Index, Term};
 use crate::raft::membership::Membership;
 use crate::raft::message::{Body, Message, Outcome};
-use crate::replica::{NodeId, NodeMap, NodeSet};
-use crate::witness::{InvariantViolation, Promise};
+use crate::replica::NodeId;
+use crate::replica::node_collections::{NodeMap, NodeSet};
+use crate::witness::InvariantViolation;
+use crate::witness::promise::Promise;
 
 /// State for checking that a leader commits only entries that a majority has acknowledged.
 #[derive(Clone, Debug, Default)]

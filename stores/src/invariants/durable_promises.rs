@@ -11,9 +11,11 @@
 use crate::raft::Raft;
 use crate::raft::log::{EntryId, HARD, HardState, Index, Log, Record, SNAPSHOT, Term, entry_slot};
 use crate::raft::message::{Body, Message, Outcome};
-use crate::replica::{NodeId, NodeMap};
-
-use crate::witness::{InvariantViolation, Occasion, Promise, Records};
+use crate::replica::NodeId;
+use crate::replica::node_collections::NodeMap;
+use crate::witness::promise::Promise;
+use crate::witness::promise::Records;
+use crate::witness::{InvariantViolation, Occasion};
 
 const INVARIANT_NAME: &str = "durable promises";
 

@@ -12,16 +12,20 @@ use std::collections::BTreeMap;
 
 use crate::clock::dotted::{Dot, Dotted};
 use crate::clock::hybrid::Stamp;
+use crate::eventual::events::Note;
 use crate::eventual::message::{Body, Message};
-use crate::eventual::{Conflicts, Eventual, Note, Record, Settings, slot};
-use crate::kv::{Key, Value};
+use crate::eventual::settings::{Conflicts, Settings};
+use crate::eventual::{Eventual, Record, slot};
+use crate::kv::Key;
+use crate::kv::value::Value;
 use crate::replica::NodeId;
-
-use crate::witness::{InvariantChecker, InvariantViolation, Promise, Records};
+use crate::witness::promise::Promise;
+use crate::witness::promise::Records;
+use crate::witness::{InvariantChecker, InvariantViolation};
 
 /// The invariant checker for the eventual store.
 #[derive(Clone, Debug)]
-pub struct EventualInvariants {
+pub(crate) struct EventualInvariants {
     settings: Settings,
     /// The key, timestamp and value of each update, by dot. An update is recorded when it is first
     /// seen on a replica other than the one that created it.
@@ -46,7 +50,7 @@ struct CoverageCounters {
 
 impl EventualInvariants {
     /// Creates a checker for a store with these settings.
-    pub fn new(settings: Settings) -> Self {
+    pub(crate) fn new(settings: Settings) -> Self {
         EventualInvariants {
             settings,
             changes: BTreeMap::new(),
@@ -192,12 +196,12 @@ impl InvariantChecker<Eventual> for EventualInvariants {
 mod tests {
     use std::time::Duration;
 
+    use super::*;
     use crate::clock::dotted::Dotted;
     use crate::eventual::Options;
     use crate::eventual::object::{Object, Version};
-    use crate::replica::{Effects, Replica, Setup};
-
-    use super::*;
+    use crate::replica::effects::Effects;
+    use crate::replica::{Replica, Setup};
 
     const KEY: &str = "x";
 

@@ -5,30 +5,29 @@
 //! The simulator checks invariants on the nodes' internal state during a run, in addition to
 //! checking the client history. A violation shows up long before its client-visible consequences,
 //! and may have none in a given run.
-#![doc(hidden)]
 
 mod commit_monotonic;
 mod commit_quorum;
 mod durable_promises;
 mod election_safety;
-mod eventual;
+pub(crate) mod eventual;
 mod leader_completeness;
 mod log_matching;
 mod membership_safety;
-mod paxos;
+pub(crate) mod paxos;
 mod read_safety;
 mod snapshot_safety;
 mod state_machine_safety;
 
 use crate::kv::Key;
+use crate::raft::Raft;
+use crate::raft::events::Note;
 use crate::raft::message::Message;
-use crate::raft::{Note, Raft, ReadMode};
+use crate::raft::read::ReadMode;
 use crate::replica::{NodeId, RequestId, Role};
-
-pub use eventual::EventualInvariants;
-pub use paxos::PaxosInvariants;
-
-use crate::witness::{InvariantChecker, InvariantViolation, Promise, Records};
+use crate::witness::promise::Promise;
+use crate::witness::promise::Records;
+use crate::witness::{InvariantChecker, InvariantViolation};
 use commit_monotonic::CommitMonotonic;
 use commit_quorum::CommitQuorum;
 use durable_promises::DurablePromises;
@@ -274,7 +273,8 @@ mod test_support {
 
     use crate::raft::log::{Entry, HardState, Index, Payload, Record, Term, entry_slot};
     use crate::raft::{Options, Raft};
-    use crate::replica::{Effects, NodeId, Replica, Setup, Slot};
+    use crate::replica::effects::Effects;
+    use crate::replica::{NodeId, Replica, Setup, Slot};
 
     /// Returns a no-op entry.
     pub(super) fn entry(index: Index, term: Term) -> Entry {

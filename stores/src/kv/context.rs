@@ -18,7 +18,6 @@ use crate::clock::vector::ParseVectorError;
 /// The versions of a key that a client has seen. It is sent as text: `n1:3,n2:5@1500000000.0`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
-#[doc(hidden)]
 pub struct Context {
     /// The writes that the client has seen, as a dotted version vector.
     pub seen: Dotted,
@@ -48,7 +47,6 @@ impl From<Context> for String {
 
 /// Error from parsing a [`Context`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[doc(hidden)]
 pub enum ParseContextError {
     /// The `@` separator is missing.
     #[error("invalid causal context {0:?}; expected a form such as n1:3,n2:5@1500000000.0")]

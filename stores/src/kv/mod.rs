@@ -4,28 +4,24 @@
 //! outputs, so every operation is total and deterministic. An invalid command changes nothing and
 //! returns the reason as its output.
 
-mod context;
+pub(crate) mod context;
 mod key_versions;
-mod register;
-mod session;
-mod transaction;
-mod value;
+pub(crate) mod register;
+pub(crate) mod session;
+pub(crate) mod transaction;
+pub(crate) mod value;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use value::APPENDED_MAX;
 
 use serde::{Deserialize, Serialize};
 
-pub use context::{Context, ParseContextError};
+use context::Context;
 use key_versions::KeyVersions;
-pub use register::{KEY_SESSIONS_MAX, Register};
-pub use session::{Lookup, SESSIONS_MAX, Session, Sessions};
-pub use transaction::{STEPS_MAX, Step, Transaction, View};
-pub use value::Value;
+use session::{Lookup, SESSIONS_MAX, Session, Sessions};
 
-/// Maximum size in bytes that a value can reach through appends; see [`Value::size`].
-#[doc(hidden)]
-pub const APPENDED_MAX: usize = 1 << 20;
+pub use value::Value;
 
 /// A key.
 pub type Key = Arc<str>;
@@ -92,7 +88,7 @@ impl Op {
     }
 
     /// Returns the approximate size of the key and values in bytes, for enforcing size limits.
-    pub fn size(&self) -> usize {
+    pub(crate) fn size(&self) -> usize {
         let value_size = match self {
             Op::Put { value, .. } | Op::Append { value, .. } | Op::Add { element: value, .. } => {
                 value.size()
@@ -146,7 +142,6 @@ pub enum Output {
 
 /// The reason that the state machine rejected a command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-#[doc(hidden)]
 pub enum Rejection {
     /// The value cannot be appended to the current one.
     #[error("cannot append {appended} to {current}")]
@@ -162,7 +157,7 @@ pub enum Rejection {
     /// The counter would overflow a 64-bit integer.
     #[error("the counter would not fit into 64 bits")]
     Overflow,
-    /// A [`Step::Expect`] condition of a transaction does not hold.
+    /// A [`Step::Expect`](transaction::Step::Expect) condition of a transaction does not hold.
     #[error("{key} has the value {current}, which is not the expected one")]
     Unexpected {
         /// The key in the condition.
@@ -205,13 +200,13 @@ pub struct Store {
 
 impl Store {
     /// Creates an empty store that tracks key versions to validate optimistic transactions; see
-    /// [`View`].
-    pub fn validating() -> Self {
+    /// [`View`](transaction::View).
+    pub(crate) fn validating() -> Self {
         Store { versions: Some(KeyVersions::default()), ..Store::default() }
     }
 
     /// Returns a new store without keys that has the same configuration as this one.
-    pub fn emptied(&self) -> Self {
+    pub(crate) fn emptied(&self) -> Self {
         let empty = if self.versions.is_some() { Store::validating() } else { Store::default() };
         empty.with_full_session_table(self.sessions_max)
     }
@@ -219,7 +214,7 @@ impl Store {
     /// Limits the session table to `sessions_max` entries and fills it with dummy sessions, so that
     /// new clients cause evictions as in a long-running store. `None` selects the default limit and
     /// adds no sessions.
-    pub fn with_full_session_table(mut self, sessions_max: Option<usize>) -> Self {
+    pub(crate) fn with_full_session_table(mut self, sessions_max: Option<usize>) -> Self {
         self.sessions.fill_with_dummy_sessions(sessions_max.unwrap_or(0));
         Store { sessions_max, ..self }
     }
@@ -240,7 +235,7 @@ impl Store {
 
     /// Returns the store's version: the number of key modifications so far, or 0 if versions are
     /// not tracked.
-    pub fn changes(&self) -> u64 {
+    pub(crate) fn changes(&self) -> u64 {
         self.versions.as_ref().map_or(0, KeyVersions::latest)
     }
 

@@ -2,34 +2,34 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Command, Op, Output, Sessions, Value, evaluate_op};
+use super::session::Sessions;
+use super::value::Value;
+use super::{Command, Op, Output, evaluate_op};
 
 /// Maximum number of sessions per key. It is lower than the limit for a whole store
-/// ([`super::SESSIONS_MAX`]) because the sessions are sent with every change to the key.
-#[doc(hidden)]
-pub const KEY_SESSIONS_MAX: usize = 256;
+/// ([`super::SESSIONS_MAX`](super::session::SESSIONS_MAX)) because the sessions are sent with every change to the key.
+const KEY_SESSIONS_MAX: usize = 256;
 
 /// The value of a key, with the sessions of its clients.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[doc(hidden)]
-pub struct Register {
+pub(crate) struct Register {
     value: Value,
     sessions: Sessions,
 }
 
 impl Register {
     /// Returns the value, or null if the key is absent.
-    pub fn value(&self) -> &Value {
+    pub(crate) fn value(&self) -> &Value {
         &self.value
     }
 
     /// Returns the session table.
-    pub fn sessions(&self) -> &Sessions {
+    pub(crate) fn sessions(&self) -> &Sessions {
         &self.sessions
     }
 
     /// Executes a command on this key at most once per session and sequence number.
-    pub fn apply(&mut self, command: &Command) -> Output {
+    pub(crate) fn apply(&mut self, command: &Command) -> Output {
         self.apply_with_full_session_table(command, None)
     }
 

@@ -19,12 +19,10 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use super::{Output, Rejection};
 
 /// Maximum number of sessions in the table.
-#[doc(hidden)]
-pub const SESSIONS_MAX: usize = 4096;
+pub(crate) const SESSIONS_MAX: usize = 4096;
 
 /// Identifies a command by its client and sequence number.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct Session {
     /// Name chosen by the client.
     pub client: Arc<str>,
@@ -35,8 +33,7 @@ pub struct Session {
 
 /// The result of looking a command up in the session table, to detect retries.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[doc(hidden)]
-pub enum Lookup {
+pub(crate) enum Lookup {
     /// The command is new: execute it and store its output with [`Sessions::remember`].
     New,
     /// The command is a duplicate; this is its cached output.
@@ -62,7 +59,7 @@ impl Lookup {
 
     /// Returns the output for a duplicate or stale command, or `None` if the command must be
     /// executed.
-    pub fn cached_output(self) -> Option<Output> {
+    pub(crate) fn cached_output(self) -> Option<Output> {
         match self {
             Lookup::New => None,
             Lookup::Repeated(output) => Some(output),
@@ -74,8 +71,7 @@ impl Lookup {
 /// The session table: the last command of each client.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "SerializedSessions")]
-#[doc(hidden)]
-pub struct Sessions {
+pub(crate) struct Sessions {
     /// Sessions sorted by client name. A `Vec` is cheap to clone, and Paxos clones the table for
     /// every proposal.
     #[serde(serialize_with = "serialize_clients")]
@@ -136,7 +132,7 @@ struct LastCommand {
 
 impl Sessions {
     /// Looks up whether the command identified by `session` is new, a retry or stale.
-    pub fn look_up(&self, session: &Session) -> Lookup {
+    pub(crate) fn look_up(&self, session: &Session) -> Lookup {
         let last = self.position(session).ok().map(|position| &self.clients[position].1);
         Lookup::after(last.map(|last| (last.sequence, &last.output)), session.sequence)
     }
@@ -148,12 +144,12 @@ impl Sessions {
     }
 
     /// Stores the output of a new command in place of the client's previous one.
-    pub fn remember(&mut self, session: &Session, output: Output) {
+    fn remember(&mut self, session: &Session, output: Output) {
         self.remember_at_most(session, output, SESSIONS_MAX);
     }
 
     /// Like [`remember`](Self::remember), but limits the table to `capacity` sessions.
-    pub fn remember_at_most(&mut self, session: &Session, output: Output, capacity: usize) {
+    pub(crate) fn remember_at_most(&mut self, session: &Session, output: Output, capacity: usize) {
         self.uses += 1;
         let last = LastCommand { sequence: session.sequence, output, used: self.uses };
         match self.position(session) {
@@ -179,7 +175,7 @@ impl Sessions {
     }
 
     /// Iterates over each client's last command and its output, least recently used first.
-    pub fn iter(&self) -> impl Iterator<Item = (Session, &Output)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (Session, &Output)> {
         let mut by_use: Vec<&ClientEntry> = self.clients.iter().collect();
         by_use.sort_unstable_by_key(|(_, last)| last.used);
         by_use.into_iter().map(|(client, LastCommand { sequence, output, .. })| {
@@ -188,13 +184,8 @@ impl Sessions {
     }
 
     /// Returns the number of sessions.
-    pub fn len(&self) -> usize {
+    fn len(&self) -> usize {
         self.clients.len()
-    }
-
-    /// Returns `true` if the table is empty.
-    pub fn is_empty(&self) -> bool {
-        self.clients.is_empty()
     }
 }
 

@@ -12,11 +12,12 @@ use std::slice::Iter;
 
 use serde::{Deserialize, Serialize};
 
-use super::{APPENDED_MAX, Key, Output, Rejection, Session, Store, Value};
-use super::{appended, check_size, increment_counter};
+use super::session::Session;
+use super::value::Value;
+use super::{Key, Output, Rejection, Store, appended, check_size, increment_counter};
+use crate::kv::value::APPENDED_MAX;
 
 /// Maximum number of steps in a transaction.
-#[doc(hidden)]
 pub const STEPS_MAX: usize = 64;
 
 /// Maximum number of bytes that a transaction may read: one maximum-size value plus small ones. The
@@ -27,7 +28,6 @@ const READ_BYTES_MAX: usize = APPENDED_MAX + STEPS_MAX * size_of::<i64>();
 /// One operation of a transaction. It sees the writes of the preceding steps.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase", deny_unknown_fields)]
-#[doc(hidden)]
 pub enum Step {
     /// Reads a key.
     Read {
@@ -82,7 +82,7 @@ impl Step {
     }
 
     /// Returns the step's value argument, if it has one.
-    pub fn value(&self) -> Option<&Value> {
+    pub(crate) fn value(&self) -> Option<&Value> {
         match self {
             Step::Expect { value, .. } | Step::Write { value, .. } | Step::Append { value, .. } => {
                 Some(value)
@@ -92,7 +92,7 @@ impl Step {
     }
 
     /// Returns the approximate size in bytes, for enforcing size limits.
-    pub fn size(&self) -> usize {
+    fn size(&self) -> usize {
         self.key().len() + self.value().map_or(size_of::<i64>(), Value::size)
     }
 }
@@ -100,7 +100,6 @@ impl Step {
 /// A sequence of steps that execute atomically, with an optional session that deduplicates client
 /// retries.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct Transaction {
     /// Client name and sequence number, for deduplication.
     pub session: Option<Session>,
@@ -115,12 +114,11 @@ pub struct Transaction {
 /// The result of an optimistic transaction's read phase: the values read in advance, and the keys
 /// to check for conflicts when the transaction is applied.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct View {
     /// The values read in advance, in step order. Reads of the transaction's own writes, and reads
     /// beyond the end of this list, are performed when it is applied.
     pub values: Vec<Value>,
-    /// The store's version at the time of the last read; see [`Store::changes`].
+    /// The store's version at the time of the last read; see `Store::changes`.
     pub at: u64,
     /// Keys to check for conflicts: the transaction aborts if one was modified after version `at`.
     pub unchanged: BTreeSet<Key>,
@@ -137,7 +135,7 @@ impl View {
     ///
     /// The transaction is not rejected until it is applied, because it may be a retry of an attempt
     /// that has already taken effect.
-    pub fn truncate_to_read_limit(&mut self) {
+    pub(crate) fn truncate_to_read_limit(&mut self) {
         let mut size = 0;
         let is_needed = |value: &&Value| {
             let fits = size <= READ_BYTES_MAX;
@@ -151,12 +149,12 @@ impl View {
 
 impl Transaction {
     /// Returns `true` if the transaction is read-only.
-    pub fn only_reads(&self) -> bool {
+    pub(crate) fn only_reads(&self) -> bool {
         self.steps.iter().all(Step::is_read)
     }
 
     /// Iterates over the key of each read, and whether an earlier step wrote that key.
-    pub fn reads(&self) -> impl Iterator<Item = (&Key, bool)> {
+    pub(crate) fn reads(&self) -> impl Iterator<Item = (&Key, bool)> {
         let mut changed = BTreeSet::new();
         self.steps.iter().filter_map(move |step| match step {
             Step::Read { key } => Some((key, changed.contains(key))),
@@ -169,7 +167,7 @@ impl Transaction {
     }
 
     /// Returns the approximate size in bytes, for enforcing size limits.
-    pub fn size(&self) -> usize {
+    pub(crate) fn size(&self) -> usize {
         let steps: usize = self.steps.iter().map(Step::size).sum();
         steps + self.view.as_ref().map_or(0, View::size)
     }

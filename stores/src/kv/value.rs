@@ -38,7 +38,7 @@ impl Value {
     }
 
     /// Returns the type name for error messages, such as `text` or `an integer`.
-    pub fn kind(&self) -> &'static str {
+    pub(crate) fn kind(&self) -> &'static str {
         match self {
             Value::Null => "null",
             Value::Bool(_) => "a boolean",
@@ -49,7 +49,7 @@ impl Value {
     }
 
     /// Returns the nesting depth of lists, which is 0 for a scalar.
-    pub fn depth(&self) -> usize {
+    pub(crate) fn depth(&self) -> usize {
         match self {
             Value::List(items) => 1 + items.iter().map(Value::depth).max().unwrap_or(0),
             _ => 0,
@@ -144,6 +144,9 @@ impl<'de> Visitor<'de> for ValueVisitor {
         Ok(Value::list(list))
     }
 }
+
+/// Maximum size in bytes that a value can reach through appends; see [`Value::size`].
+pub const APPENDED_MAX: usize = 1 << 20;
 
 #[cfg(test)]
 mod tests {

@@ -8,8 +8,10 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::catalogue::{ClusterSizeError, Store, UnknownName};
+use crate::paxos::settings::Settings;
 use crate::paxos::{self, QuorumError};
-use crate::raft::{self, ReadMode};
+use crate::raft::read::ReadMode;
+use crate::raft::{self, settings};
 use crate::replica::NodeId;
 use crate::{eventual, single};
 
@@ -133,7 +135,7 @@ impl Default for Snapshots {
 
 /// Maximum configurable snapshot chunk size, in bytes. A chunk of this size fits in a message even
 /// if every byte is escaped.
-pub const CHUNK_BYTES_MAX: usize = 1 << 20;
+const CHUNK_BYTES_MAX: usize = 1 << 20;
 
 impl Timing {
     pub(super) fn request_timeout(&self) -> Duration {
@@ -204,7 +206,7 @@ pub enum ConfigError {
 
 impl Config {
     /// Returns the cluster's initial members, sorted.
-    pub fn members(&self) -> Vec<NodeId> {
+    pub(crate) fn members(&self) -> Vec<NodeId> {
         if let Some(members) = &self.members {
             return members.iter().copied().collect();
         }
@@ -218,7 +220,7 @@ impl Config {
     ///
     /// # Errors
     /// Returns the first problem found.
-    pub fn validate(&self) -> Result<(), ConfigError> {
+    pub(crate) fn validate(&self) -> Result<(), ConfigError> {
         self.check_common_settings()?;
         self.check_store(self.store.parse()?)
     }
@@ -269,7 +271,7 @@ impl Config {
         store.check_bug(self.bug.as_deref())?;
         let settings = match store {
             Store::Paxos(settings) => settings,
-            _ => paxos::Settings::DEFAULT,
+            _ => Settings::DEFAULT,
         };
         self.quorums(settings).quorums(members.len())?;
         Ok(())
@@ -278,7 +280,7 @@ impl Config {
     /// Returns the options for the Raft core.
     pub(crate) fn raft_options(
         &self,
-        settings: raft::Settings,
+        settings: settings::Settings,
     ) -> Result<raft::Options, UnknownName> {
         Ok(raft::Options {
             heartbeat: Duration::from_millis(self.timing.heartbeat_ms),
@@ -295,17 +297,14 @@ impl Config {
 
     /// Returns the Paxos quorum sizes. The `quorums` field takes precedence over the store's
     /// settings.
-    fn quorums(&self, settings: paxos::Settings) -> paxos::Settings {
+    fn quorums(&self, settings: Settings) -> Settings {
         let QuorumSizes { prepare, accept } = self.quorums;
-        paxos::Settings { prepare, accept, competes: false }.or(settings)
+        Settings { prepare, accept, competes: false }.or(settings)
     }
 
     /// Returns the options for the CASPaxos core.
-    pub(crate) fn paxos_options(
-        &self,
-        settings: paxos::Settings,
-    ) -> Result<paxos::Options, UnknownName> {
-        let paxos::Settings { prepare, accept, competes } = self.quorums(settings);
+    pub(crate) fn paxos_options(&self, settings: Settings) -> Result<paxos::Options, UnknownName> {
+        let Settings { prepare, accept, competes } = self.quorums(settings);
         let defaults = paxos::Options::default();
         Ok(paxos::Options {
             trust: if competes { Duration::ZERO } else { defaults.trust },
@@ -326,7 +325,7 @@ impl Config {
     /// Returns the options for the eventual store's core.
     pub(crate) fn eventual_options(
         &self,
-        settings: eventual::Settings,
+        settings: crate::eventual::settings::Settings,
     ) -> Result<eventual::Options, UnknownName> {
         Ok(eventual::Options {
             settings,

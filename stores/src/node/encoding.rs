@@ -49,7 +49,10 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::kv::{Command, Op, Register, Session, Value};
+    use crate::kv::register::Register;
+    use crate::kv::session::Session;
+    use crate::kv::value::Value;
+    use crate::kv::{Command, Op};
 
     proptest! {
         #[test]

@@ -6,6 +6,7 @@
 //! expired timers, so that a delayed node handles a queued heartbeat before its election timeout.
 
 use std::collections::BTreeMap;
+
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
@@ -16,8 +17,10 @@ use super::trace_file::{TraceError, TraceFile};
 use super::transport::{DecodedFrame, LinkItem, MessageWithEnvelope, PeerLinks};
 use crate::observe::Observer;
 use crate::observe::snapshot::View;
+use crate::replica::durability_gate::Gate;
+use crate::replica::effects::Effects;
 use crate::replica::{
-    Effect, Effects, Gate, Input, NodeId, Replica, Reply, Request, RequestId, Status, Ticket, Time,
+    Effect, Input, NodeId, Replica, Reply, Request, RequestId, Status, Ticket, Time,
 };
 
 /// Capacity of the event loop's input queue; senders wait when it is full.

@@ -6,7 +6,7 @@
 //! | `faults` | injected clock and disk faults |
 //! | `event_loop` | the task that drives the protocol core and executes its effects |
 //! | `encoding` | binary encoding of any core's messages and records |
-//! | [`server`], `admin` | the HTTP API for clients, peers and operators |
+//! | `server`, `admin` | the HTTP API for clients, peers and operators |
 //! | `transport`, `peer_stream` | messages to peers, and their connections |
 //! | `snapshot` | the HTTP API for the node's local state in a distributed snapshot |
 //! | `storage`, `volatile_file` | durable storage, and the loss of unsynced writes on power loss |
@@ -21,22 +21,21 @@
 //! # Ok(())
 //! # }
 //! ```
-#![doc(hidden)]
 
 mod admin;
-mod config;
+pub(crate) mod config;
 mod encoding;
 mod error;
 mod event_loop;
-mod faults;
+pub(crate) mod faults;
 mod peer_stream;
-pub mod server;
-mod snapshot;
-mod storage;
+pub(crate) mod server;
+pub(crate) mod snapshot;
+pub(crate) mod storage;
 mod trace_file;
 mod transaction;
 mod transport;
-mod volatile_file;
+pub(crate) mod volatile_file;
 
 use std::net::{SocketAddr, TcpListener};
 use std::pin::Pin;
@@ -48,29 +47,25 @@ use axum::serve::ListenerExt;
 use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinHandle, JoinSet};
 
-pub use config::{CHUNK_BYTES_MAX, Config, ConfigError, QuorumSizes, Snapshots, Timing};
-pub use error::NodeError;
-pub use faults::{NodeFault, NodeFaults, ParseNodeFaultError};
-pub use snapshot::{InFlightMessage, PartBody, SnapshotBody};
-pub use storage::StorageError;
-pub use trace_file::TraceError;
-#[doc(hidden)]
-pub use volatile_file::declare_data_temporary;
-
 use crate::catalogue::Store;
 use crate::eventual::Eventual;
 use crate::observe::Observer;
 use crate::observe::trace::Tracer;
 use crate::paxos::Paxos;
 use crate::raft::Raft;
-use crate::replica::{Effects, NodeId, Replica, Setup};
+use crate::replica::effects::Effects;
+use crate::replica::{NodeId, Replica, Setup};
 use crate::single::Single;
+use config::ConfigError;
 use event_loop::{EventLoop, EventLoopCall, EventLoopError};
-use faults::NodeClock;
+use faults::{NodeClock, NodeFaults};
 use server::{ApiState, NodeInfo};
 use storage::{CommitReports, DatabaseOwner, Storage, StoredState};
 use trace_file::TraceFile;
 use transport::{DecodeFrameFn, PeerLinks, TrafficCounters};
+
+pub use config::Config;
+pub use error::NodeError;
 
 type BoxFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
@@ -86,6 +81,23 @@ pub struct Node {
     task: JoinHandle<Result<(), NodeError>>,
 }
 
+impl Node {
+    /// Starts a node that runs the protocol `R`, which need not be a built-in store. Settings in
+    /// `config` that are specific to built-in stores are ignored.
+    ///
+    /// # Errors
+    /// Same as [`Node::start`].
+    pub async fn start_core<R: Replica>(
+        config: Config,
+        options: R::Options,
+    ) -> Result<Node, NodeError> {
+        config.check_common_settings()?;
+        let listener = bind_listener(config.listen)?;
+        start_protocol::<R>(config, options, listener).await
+    }
+}
+
+#[doc(hidden)]
 impl Node {
     /// Starts a node of a built-in store on its configured address. Requires a tokio runtime with
     /// time and I/O enabled; a current-thread runtime is enough.
@@ -106,20 +118,6 @@ impl Node {
     pub async fn start_on(config: Config, listener: TcpListener) -> Result<Node, NodeError> {
         config.validate()?;
         start_store(config, listener)?.await
-    }
-
-    /// Starts a node that runs the protocol `R`, which need not be a built-in store. Settings in
-    /// `config` that are specific to built-in stores are ignored.
-    ///
-    /// # Errors
-    /// Same as [`Node::start`].
-    pub async fn start_core<R: Replica>(
-        config: Config,
-        options: R::Options,
-    ) -> Result<Node, NodeError> {
-        config.check_common_settings()?;
-        let listener = bind_listener(config.listen)?;
-        start_protocol::<R>(config, options, listener).await
     }
 
     /// Runs until the future `until` resolves or the node fails. `until` receives a handle for

@@ -23,13 +23,13 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::sync::{mpsc, oneshot};
 
-use super::admin;
 use super::event_loop::EventLoopCall;
-use super::peer_stream;
-use super::snapshot;
-use super::transaction;
 use super::transport::{DecodeFrameFn, TrafficCounters};
-use crate::kv::{self, Command, Op, Output, Rejection, Session, Value};
+use super::{admin, peer_stream, snapshot, transaction};
+use crate::kv::context::ParseContextError;
+use crate::kv::session::Session;
+use crate::kv::value::Value;
+use crate::kv::{self, Command, Op, Output, Rejection};
 use crate::replica::{NodeId, Refusal, Request, Status};
 
 /// Maximum key length, in bytes.
@@ -114,7 +114,7 @@ pub struct StatusBody {
 
 /// The body of every error response.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ErrorBody {
+pub(crate) struct ErrorBody {
     /// Machine-readable error code.
     pub error: String,
     /// Human-readable description of the error.
@@ -518,8 +518,7 @@ fn attach_causal_context(headers: &HeaderMap, request: Request) -> Result<Reques
     let text = header
         .to_str()
         .map_err(|_| bad_request("only visible ASCII characters are allowed".to_owned()))?;
-    let context =
-        text.parse().map_err(|why: kv::ParseContextError| bad_request(why.to_string()))?;
+    let context = text.parse().map_err(|why: ParseContextError| bad_request(why.to_string()))?;
     Ok(Request::Causal { context, request: Box::new(request) })
 }
 

@@ -14,7 +14,7 @@ use axum::response::Response;
 use serde::Deserialize;
 
 use super::server::{self, Body, ErrorResponse, SharedApiState, VALUE_MAX};
-use crate::kv::{STEPS_MAX, Step, Transaction};
+use crate::kv::transaction::{STEPS_MAX, Step, Transaction};
 use crate::replica::Request;
 
 #[derive(Deserialize)]

@@ -4,7 +4,8 @@
 use std::collections::BTreeMap;
 
 use super::snapshot::{InChannel, Part};
-use crate::replica::{Effects, Input, NodeId, Replica, Time};
+use crate::replica::effects::Effects;
+use crate::replica::{Input, NodeId, Replica, Time};
 
 /// A consistent global state: each node's state, and the messages in flight between them.
 #[derive(Clone, Debug)]
@@ -86,7 +87,7 @@ impl<S, M> Cut<S, M> {
     /// Iterates over the messages in flight from `from` to `to`. These are the messages that were
     /// waiting for an fsync on the sender, and those that arrived after the receiver had recorded
     /// its state.
-    pub fn channel(&self, from: NodeId, to: NodeId) -> impl Iterator<Item = &M> {
+    fn channel(&self, from: NodeId, to: NodeId) -> impl Iterator<Item = &M> {
         let held = self.parts.get(&from).into_iter().flat_map(|part| &part.held);
         let held = held.filter(move |(recipient, _)| *recipient == to).map(|(_, message)| message);
         let channel = self.parts.get(&to).and_then(|part| part.channels.get(&from));
@@ -111,7 +112,12 @@ impl<S, M> Cut<S, M> {
 
 /// Returns `true` if delivering `message` would change the node's stored data. This is tested on a
 /// clone of `core`.
-pub fn would_change<R: Replica>(core: &R, now: Time, from: NodeId, message: &R::Message) -> bool {
+pub(crate) fn would_change<R: Replica>(
+    core: &R,
+    now: Time,
+    from: NodeId,
+    message: &R::Message,
+) -> bool {
     let (mut copy, mut effects) = (core.clone(), Effects::default());
     copy.step(now, Input::Message { from, message: message.clone() }, &mut effects);
     copy.status().digest != core.status().digest

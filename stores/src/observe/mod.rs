@@ -12,7 +12,6 @@
 //! The live node or the simulator reports each event to the node's [`Observer`], and attaches the
 //! returned [`Envelope`] to each outgoing message. The protocols are not involved. An observer does
 //! no I/O, so the same code observes live and simulated nodes.
-#![doc(hidden)]
 
 pub mod cut;
 pub mod mutants;
@@ -87,7 +86,7 @@ impl<R: Replica> Observer<R> {
     }
 
     /// Returns the number of the latest snapshot that the node has recorded, or 0.
-    pub fn snapshot(&self) -> u64 {
+    pub(crate) fn snapshot(&self) -> u64 {
         self.recorder.snapshot()
     }
 

@@ -24,7 +24,7 @@ impl Bug {
         [Bug::MarkerLate, Bug::StateLate, Bug::ChannelForgotten, Bug::CrashIgnored];
 
     /// Returns the bug's name in kebab case.
-    pub fn name(self) -> &'static str {
+    fn name(self) -> &'static str {
         match self {
             Bug::MarkerLate => "marker-late",
             Bug::StateLate => "state-late",

@@ -19,7 +19,7 @@
 //!   a snapshot that mixes incarnations of one node is invalid; see [`super::cut`].
 //!
 //! Messages that the sender holds back until a disk write is durable (see
-//! [`crate::replica::Gate`]) are also part of the channel: [`Part::held`].
+//! [`crate::replica::Gate`](crate::replica::durability_gate::Gate)) are also part of the channel: [`Part::held`].
 //!
 //! A restarted node does not know what its previous incarnation received, so messages on its links
 //! are counted only after a first snapshot has waited for the timeout.
@@ -169,7 +169,7 @@ impl<S, M> Part<S, M> {
 
     /// Converts the recorded state and messages to other types. The closure `message` is given each
     /// message's sender, or `None` for an outgoing message that was waiting for a disk write.
-    pub fn map<T, N>(
+    pub(crate) fn map<T, N>(
         &self,
         state: impl FnOnce(&Self) -> T,
         message: impl Fn(&Self, Option<NodeId>, &M) -> N,
@@ -255,7 +255,7 @@ impl ReceivedSequenceNumbers {
 /// Records one node's local snapshots. The recorder is reused across restarts of the node, and each
 /// restart resets it.
 #[derive(Clone, Debug)]
-pub struct Recorder<S, M> {
+pub(crate) struct Recorder<S, M> {
     node: NodeId,
     options: SnapshotOptions,
     incarnation: u64,
@@ -275,7 +275,7 @@ pub struct Recorder<S, M> {
 
 impl<S, M: Clone> Recorder<S, M> {
     /// Creates a recorder for a node that has not started yet.
-    pub fn new(node: NodeId, options: SnapshotOptions) -> Self {
+    pub(crate) fn new(node: NodeId, options: SnapshotOptions) -> Self {
         Recorder {
             node,
             options,
@@ -293,13 +293,13 @@ impl<S, M: Clone> Recorder<S, M> {
     }
 
     /// Resets the recorder for a new incarnation, keeping only the peers.
-    pub fn started(&mut self, incarnation: u64) {
+    pub(crate) fn started(&mut self, incarnation: u64) {
         let peers = std::mem::take(&mut self.peers);
         *self = Recorder { incarnation, peers, ..Recorder::new(self.node, self.options) };
     }
 
     /// Registers `peer`, so that snapshots record the messages in flight from it.
-    pub fn add_peer(&mut self, peer: NodeId) {
+    pub(crate) fn add_peer(&mut self, peer: NodeId) {
         if peer != self.node {
             self.peers.insert(peer);
         }
@@ -307,27 +307,27 @@ impl<S, M: Clone> Recorder<S, M> {
 
     /// Returns the number of the latest snapshot that the node has recorded since it last started,
     /// or 0.
-    pub fn snapshot(&self) -> u64 {
+    pub(crate) fn snapshot(&self) -> u64 {
         self.snapshot
     }
 
     /// Returns the node's local snapshot for the latest distributed snapshot.
-    pub fn part(&self) -> Option<&Part<S, M>> {
+    pub(crate) fn part(&self) -> Option<&Part<S, M>> {
         self.part.as_ref()
     }
 
     /// Removes and returns the snapshot markers that are ready to send, with their recipients.
-    pub fn take_markers(&mut self) -> Vec<(NodeId, Marker)> {
+    pub(crate) fn take_markers(&mut self) -> Vec<(NodeId, Marker)> {
         std::mem::take(&mut self.markers)
     }
 
     /// Returns the time at which [`Recorder::tick`] must next be called, if any.
-    pub fn deadline(&self) -> Option<Time> {
+    pub(crate) fn deadline(&self) -> Option<Time> {
         self.next_tick
     }
 
     /// Assigns a sequence number to an outgoing message, and returns the metadata to attach to it.
-    pub fn sent(&mut self, to: NodeId) -> Envelope {
+    pub(crate) fn sent(&mut self, to: NodeId) -> Envelope {
         self.add_peer(to);
         let number = self.sent.entry(to).or_insert(0);
         *number += 1;
@@ -340,13 +340,19 @@ impl<S, M: Clone> Recorder<S, M> {
 
     /// Returns `true` if `snapshot` is newer than the last one recorded. If an incoming message or
     /// marker carries such a number, call [`Recorder::record`] before handling it.
-    pub fn is_newer(&self, snapshot: u64) -> bool {
+    pub(crate) fn is_newer(&self, snapshot: u64) -> bool {
         snapshot > self.snapshot
     }
 
     /// Records the node's state as its local snapshot for `snapshot`, and queues markers for all
     /// peers.
-    pub fn record(&mut self, now: Time, snapshot: u64, view: View<S, M>, clock: Option<Vector>) {
+    pub(crate) fn record(
+        &mut self,
+        now: Time,
+        snapshot: u64,
+        view: View<S, M>,
+        clock: Option<Vector>,
+    ) {
         self.snapshot = snapshot;
         self.sent_by_cut = self.sent.clone();
         let channel = |peer: &NodeId| {
@@ -386,7 +392,13 @@ impl<S, M: Clone> Recorder<S, M> {
 
     /// Records an incoming message; check [`Recorder::is_newer`] first. `envelope` is `None` for a
     /// message that was sent before its sender started attaching metadata.
-    pub fn received(&mut self, now: Time, from: NodeId, envelope: Option<&Envelope>, message: &M) {
+    pub(crate) fn received(
+        &mut self,
+        now: Time,
+        from: NodeId,
+        envelope: Option<&Envelope>,
+        message: &M,
+    ) {
         let (incarnation, number, snapshot) =
             envelope.map_or((0, 0, 0), |found| (found.incarnation, found.number, found.snapshot));
         let is_new = envelope.is_none_or(|envelope| {
@@ -417,7 +429,7 @@ impl<S, M: Clone> Recorder<S, M> {
     }
 
     /// Handles a peer's marker; check [`Recorder::is_newer`] first.
-    pub fn marker_received(&mut self, now: Time, from: NodeId, marker: Marker) {
+    pub(crate) fn marker_received(&mut self, now: Time, from: NodeId, marker: Marker) {
         self.add_peer(from);
         let Some(part) = &mut self.part else { return };
         if marker.snapshot == part.snapshot {
@@ -463,7 +475,7 @@ impl<S, M: Clone> Recorder<S, M> {
     }
 
     /// Resends unanswered markers and closes channels that have timed out.
-    pub fn tick(&mut self, now: Time) {
+    pub(crate) fn tick(&mut self, now: Time) {
         if self.next_tick.is_none_or(|next_tick| now < next_tick) {
             return;
         }
@@ -485,14 +497,14 @@ impl<S, M: Clone> Recorder<S, M> {
 
     /// Returns `true` if the planted bug [`Bug::StateLate`] is enabled and it is time to record the
     /// node's state a second time.
-    pub fn records_late(&self, now: Time) -> bool {
+    pub(crate) fn records_late(&self, now: Time) -> bool {
         let first = self.resends == 0 && self.next_tick.is_some_and(|next_tick| now >= next_tick);
         self.options.bug == Some(Bug::StateLate) && first
     }
 
     /// Implements the planted bug [`Bug::StateLate`]: overwrites the recorded state with the node's
     /// later state.
-    pub fn record_late(&mut self, view: View<S, M>) {
+    pub(crate) fn record_late(&mut self, view: View<S, M>) {
         if let Some(part) = &mut self.part {
             (part.state, part.held) = (view.state, view.held);
         }

@@ -10,8 +10,10 @@ use super::{Envelope, Observer};
 use crate::clock::hybrid::Stamp;
 use crate::eventual::message::{Body, Message};
 use crate::eventual::{Eventual, Options};
-use crate::kv::{Command, Op, Value};
-use crate::replica::{Effect, Effects, Input, NodeId, Replica, Request, RequestId, Setup, Time};
+use crate::kv::value::Value;
+use crate::kv::{Command, Op};
+use crate::replica::effects::Effects;
+use crate::replica::{Effect, Input, NodeId, Replica, Request, RequestId, Setup, Time};
 
 const N1: NodeId = NodeId(1);
 const N2: NodeId = NodeId(2);

@@ -9,7 +9,7 @@
 //! crash happened before those after it. A restarted live node restores its last clock from the
 //! trace, and writes each event before sending its messages and replies. No number is thus reused,
 //! even if the process is killed. Traces are not fsynced, so they do not survive a power loss,
-//! which [`Tracer::resume`] cannot detect.
+//! which `Tracer::resume` cannot detect.
 //!
 //! A trace is a JSON Lines file with one event per line. A crash may truncate the last line.
 
@@ -21,7 +21,7 @@ use crate::clock::vector::Vector;
 use crate::replica::{NodeId, RequestId, Ticket, Time};
 
 /// Maximum length of an event's text in bytes. Longer text is truncated, and `...` is appended.
-pub const TEXT_MAX: usize = 120;
+const TEXT_MAX: usize = 120;
 
 /// One event at a node, stored as one line of the node's trace file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -138,7 +138,7 @@ impl Tracer {
 
     /// Creates a tracer for a restarted node. Its vector clock continues from the last event in
     /// `trace`.
-    pub fn resume(node: NodeId, trace: &[Event]) -> Self {
+    pub(crate) fn resume(node: NodeId, trace: &[Event]) -> Self {
         let clock = trace.last().map(|last| last.clock.clone()).unwrap_or_default();
         Tracer { node, clock, lines: Vec::new() }
     }

@@ -15,12 +15,14 @@ use super::garbage_collection::ArchivedSession;
 use super::membership::Configuration;
 use super::message::{Age, Ballot, Body};
 use super::mutants::Bug;
-use crate::kv::{Key, Register};
+use crate::kv::Key;
+use crate::kv::register::Register;
+use crate::kv::value::Value;
 use crate::replica::{NodeId, RecoverError, Slot, Write};
 
 /// A record in durable storage.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Record {
+pub(crate) enum Record {
     /// Exclusive upper bound on the ballot counters that this node has used.
     Reserved(u64),
     /// The node's garbage collection generation as a proposer; see [`Age`].
@@ -38,26 +40,26 @@ pub enum Record {
 }
 
 /// Storage key of the upper bound on the ballot counters that this node has used.
-pub const RESERVED: Slot = Slot::Numbered(0, 0);
+pub(crate) const RESERVED: Slot = Slot::Numbered(0, 0);
 /// Storage key of the node's garbage collection generation ([`Age`]).
 pub(super) const GC_GENERATION_SLOT: Slot = Slot::Numbered(1, 0);
 const MIN_GC_GENERATIONS_SLOT: Slot = Slot::Numbered(2, 0);
 /// Storage key of the cluster configuration.
-pub const CONFIGURATION: Slot = Slot::Numbered(6, 0);
+pub(crate) const CONFIGURATION: Slot = Slot::Numbered(6, 0);
 
 /// Returns the storage key of the ballot promised for `key`.
-pub fn promise_slot(key: &Key) -> Slot {
+pub(crate) fn promise_slot(key: &Key) -> Slot {
     Slot::Named(3, key.clone())
 }
 
 /// Returns the storage key of the state accepted for `key`.
-pub fn state_slot(key: &Key) -> Slot {
+pub(crate) fn state_slot(key: &Key) -> Slot {
     Slot::Named(4, key.clone())
 }
 
 /// The promise and the accepted state of a key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Cell {
+pub(crate) struct Cell {
     /// The highest promised ballot; lower ballots are rejected.
     pub promised: Ballot,
     /// The most recently accepted ballot.
@@ -69,13 +71,13 @@ pub struct Cell {
 impl Cell {
     /// Returns `true` if the accepted state is a tombstone, that is, has no value.
     pub(super) fn is_tombstone(&self) -> bool {
-        self.accepted > Ballot::NONE && *self.state.value() == crate::kv::Value::Null
+        self.accepted > Ballot::NONE && *self.state.value() == Value::Null
     }
 }
 
 /// The acceptor role of a node.
 #[derive(Clone, Debug, Default)]
-pub struct Acceptor {
+pub(crate) struct Acceptor {
     cells: FxHashMap<Key, Cell>,
     /// The keys of `cells`, sorted.
     keys: BTreeSet<Key>,
@@ -106,12 +108,12 @@ impl Acceptor {
     }
 
     /// Returns the promise and accepted state of `key`, if any.
-    pub fn cell(&self, key: &Key) -> Option<&Cell> {
+    pub(crate) fn cell(&self, key: &Key) -> Option<&Cell> {
         self.cells.get(key)
     }
 
     /// Iterates over all keys with a promise or an accepted state, in key order.
-    pub fn cells(&self) -> impl DoubleEndedIterator<Item = (&Key, &Cell)> {
+    pub(crate) fn cells(&self) -> impl DoubleEndedIterator<Item = (&Key, &Cell)> {
         self.keys.iter().map(|key| (key, &self.cells[key]))
     }
 

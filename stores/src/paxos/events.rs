@@ -11,7 +11,7 @@ use crate::replica::NodeId;
 
 /// A diagnostic event at a CASPaxos node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Note {
+pub(crate) enum Note {
     /// The node started Paxos phase 1 (prepare).
     Prepared {
         /// The key.

@@ -12,11 +12,13 @@
 
 use std::collections::VecDeque;
 
+use super::Paxos;
+use super::events::Note;
 use super::key_state::{ForwardedRequest, PendingRequest, RequestOrigin};
 use super::message::{Age, Ballot, Body, KeyOperation};
-use super::{Note, Paxos};
 use crate::kv::Key;
-use crate::replica::{Effects, NodeId, Reply};
+use crate::replica::effects::Effects;
+use crate::replica::{NodeId, Reply};
 
 impl Paxos {
     /// Forwards the queued requests for `key` to the key's current proposer, if that is another

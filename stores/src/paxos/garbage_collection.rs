@@ -25,18 +25,22 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::Paxos;
 use super::acceptor::{GC_GENERATION_SLOT, Record};
+use super::events::Note;
 use super::membership::REGISTER;
 use super::message::{Age, Ballot, Body};
 use super::mutants::Bug;
 use super::proposer::random_duration;
-use super::{Note, Paxos};
-use crate::kv::{Key, Lookup, Output, Register, SESSIONS_MAX, Session};
-use crate::replica::{Effects, NodeId, RecoverError, Slot, Time, Write};
+use crate::kv::register::Register;
+use crate::kv::session::{Lookup, SESSIONS_MAX, Session};
+use crate::kv::{Key, Output};
+use crate::replica::effects::Effects;
+use crate::replica::{NodeId, RecoverError, Slot, Time, Write};
 
 /// A client's last command on a garbage-collected key, kept to deduplicate retries.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ArchivedSession {
+pub(crate) struct ArchivedSession {
     /// The command's sequence number.
     pub sequence: u64,
     /// The command's output.

@@ -5,8 +5,10 @@ use std::sync::Arc;
 
 use super::garbage_collection::TombstoneGcStage;
 use super::message::{Ballot, KeyOperation};
-use crate::kv::{Output, Register};
-use crate::replica::{NodeId, NodeSet, RequestId, Time};
+use crate::kv::Output;
+use crate::kv::register::Register;
+use crate::replica::node_collections::NodeSet;
+use crate::replica::{NodeId, RequestId, Time};
 
 /// The sender of a request, to which the reply goes.
 #[derive(Clone, Copy, Debug)]

@@ -36,20 +36,23 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::acceptor::{CONFIGURATION, Record};
+use super::events::Note;
 use super::key_state::RoundPhase;
 use super::message::{Body, Epoch, Message};
 use super::mutants::Bug;
-use super::{Note, Options, Paxos, QuorumError, Quorums};
-use crate::kv::Value;
-use crate::replica::{Effects, NodeId, NodeSet, Refusal, Write};
+use super::{Options, Paxos, QuorumError, Quorums};
+use crate::kv::value::Value;
+use crate::replica::effects::Effects;
+use crate::replica::node_collections::NodeSet;
+use crate::replica::{NodeId, Refusal, Write};
 
 /// Key of the register that stores the cluster configuration. Clients are not allowed to use this
 /// key.
-pub const REGISTER: &str = "\0members";
+pub(crate) const REGISTER: &str = "\0members";
 
 /// A set of nodes and its quorum sizes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Members {
+pub(crate) struct Members {
     /// The nodes, each with the epoch of the configuration that first added it.
     pub nodes: BTreeMap<NodeId, Epoch>,
     /// Size of a prepare (phase 1) quorum.
@@ -80,7 +83,7 @@ impl Members {
 
 /// A configuration of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Configuration {
+pub(crate) struct Configuration {
     /// The configuration's sequence number.
     pub epoch: Epoch,
     /// The current members, which act as proposers and form the prepare quorums.
@@ -100,25 +103,25 @@ impl Configuration {
     }
 
     /// Returns `true` if the nodes in `by` include a prepare quorum.
-    pub fn is_prepare_quorum<'a>(&self, by: impl Iterator<Item = &'a NodeId>) -> bool {
+    pub(crate) fn is_prepare_quorum<'a>(&self, by: impl Iterator<Item = &'a NodeId>) -> bool {
         self.members.count_members_among(by) >= self.members.prepare
     }
 
     /// Returns `true` if the nodes in `by` include an accept quorum; in a joint configuration, one
     /// of both the old and the new members.
-    pub fn is_accept_quorum(&self, by: &NodeSet) -> bool {
+    pub(crate) fn is_accept_quorum(&self, by: &NodeSet) -> bool {
         let mut all = std::iter::once(&self.members).chain(&self.next);
         all.all(|members| members.count_members_among(by.iter()) >= members.accept)
     }
 
     /// Returns all acceptors: the current members and, in a joint configuration, the new ones.
-    pub fn acceptors(&self) -> NodeSet {
+    pub(crate) fn acceptors(&self) -> NodeSet {
         let all = std::iter::once(&self.members).chain(&self.next);
         all.flat_map(|members| members.nodes.keys().copied()).collect()
     }
 
     /// Returns `true` if `node` is a current member, and so may propose.
-    pub fn is_member(&self, node: NodeId) -> bool {
+    pub(crate) fn is_member(&self, node: NodeId) -> bool {
         self.members.nodes.contains_key(&node)
     }
 
@@ -159,7 +162,7 @@ impl Configuration {
 
 impl Paxos {
     /// Returns this node's current configuration.
-    pub fn configuration(&self) -> &Arc<Configuration> {
+    pub(crate) fn configuration(&self) -> &Arc<Configuration> {
         &self.configuration
     }
 

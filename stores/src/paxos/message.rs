@@ -8,17 +8,18 @@ use serde::{Deserialize, Serialize};
 
 use super::garbage_collection::ArchivedSession;
 use super::membership::Configuration;
-use crate::kv::{Command, Key, Register};
+use crate::kv::register::Register;
+use crate::kv::{Command, Key};
 use crate::replica::{NodeId, Reply};
 
 /// The sequence number of a cluster configuration; see `membership`.
-pub type Epoch = u64;
+pub(crate) type Epoch = u64;
 
 /// A proposal number (§2.2). Ballots are ordered by epoch, so that proposals in a later
 /// configuration outrank all earlier ones, then by counter, and finally by node, which makes them
 /// unique across nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Ballot {
+pub(crate) struct Ballot {
     /// Epoch of the proposer's configuration.
     pub epoch: Epoch,
     /// A counter that increases with each of the node's proposals.
@@ -29,13 +30,13 @@ pub struct Ballot {
 
 impl Ballot {
     /// A ballot lower than any that a proposer uses.
-    pub const NONE: Ballot = Ballot { epoch: 0, counter: 0, node: NodeId(0) };
+    pub(crate) const NONE: Ballot = Ballot { epoch: 0, counter: 0, node: NodeId(0) };
 
     /// Upper limit on counters and epochs, so that incrementing them cannot overflow.
-    pub const COUNTER_MAX: u64 = u64::MAX / 2;
+    const COUNTER_MAX: u64 = u64::MAX / 2;
 
     /// Returns a ballot lower than any that a proposer uses in `epoch`.
-    pub fn first(epoch: Epoch) -> Self {
+    fn first(epoch: Epoch) -> Self {
         Ballot { epoch, ..Ballot::NONE }
     }
 }
@@ -58,11 +59,11 @@ impl fmt::Display for Ballot {
 /// A proposer's garbage collection generation: a counter that it increments whenever a tombstone is
 /// garbage-collected. Acceptors use it to reject messages sent before the garbage collection, which
 /// could resurrect the key.
-pub type Age = u64;
+pub(crate) type Age = u64;
 
 /// The operation requested on a key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum KeyOperation {
+pub(crate) enum KeyOperation {
     /// Reads the key's value.
     Read,
     /// Applies a command to the key.
@@ -71,7 +72,7 @@ pub enum KeyOperation {
 
 /// A peer message concerning one key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Message {
+pub(crate) struct Message {
     /// The key.
     pub key: Key,
     /// The message's type and payload.
@@ -110,7 +111,7 @@ impl Message {
 
 /// The type and payload of a message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Body {
+pub(crate) enum Body {
     /// Phase 1 request: asks for the accepted state and for a promise to reject lower ballots.
     Prepare {
         /// The proposal's ballot.

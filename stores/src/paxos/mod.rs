@@ -32,19 +32,18 @@
 //! **Limits.** Every accept carries the key's whole state, including the sessions of up to 256
 //! clients, and a membership change re-proposes the keys one by one. The store suits small values
 //! and thousands of keys, not millions.
-#![doc(hidden)]
 
-pub mod acceptor;
-mod events;
+pub(crate) mod acceptor;
+pub(crate) mod events;
 mod forwarding;
 mod garbage_collection;
 mod key_state;
-pub mod membership;
-pub mod message;
-pub mod mutants;
+pub(crate) mod membership;
+pub(crate) mod message;
+pub(crate) mod mutants;
 mod proposer;
 mod reconfiguration;
-pub mod settings;
+pub(crate) mod settings;
 #[cfg(test)]
 mod tests;
 
@@ -57,24 +56,24 @@ use rand_chacha::rand_core::SeedableRng;
 use rustc_hash::FxHashMap;
 
 use crate::kv::Key;
+use crate::replica::effects::Effects;
+use crate::replica::node_collections::NodeMap;
 use crate::replica::{
-    Effects, Input, NodeId, NodeMap, RecoverError, Refusal, Replica, Reply, Request, Setup, Slot,
-    Status, Ticket, Time, Write,
+    Input, NodeId, RecoverError, Refusal, Replica, Reply, Request, Setup, Slot, Status, Ticket,
+    Time, Write,
 };
-pub use acceptor::Record;
-use acceptor::{Acceptor, CONFIGURATION, RESERVED};
-pub use events::Note;
+use acceptor::{Acceptor, CONFIGURATION, RESERVED, Record};
+use events::Note;
 use garbage_collection::SessionArchive;
 use key_state::KeyState;
 use membership::{Configuration, Members};
 use message::{Age, Ballot, Body, KeyOperation, Message};
 use mutants::Bug;
 use reconfiguration::MembershipChange;
-pub use settings::Settings;
 
 /// Configuration options of a CASPaxos node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Options {
+pub(crate) struct Options {
     /// Size of a prepare quorum. Defaults to the smallest size that intersects every accept quorum,
     /// or to a majority if neither size is set.
     pub prepare_quorum: Option<usize>,
@@ -141,7 +140,7 @@ impl Default for Options {
 
 /// The sizes of the prepare and accept quorums.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Quorums {
+pub(crate) struct Quorums {
     /// Size of a prepare (phase 1) quorum.
     pub prepare: usize,
     /// Size of an accept (phase 2) quorum.
@@ -165,7 +164,7 @@ impl Quorums {
     ///
     /// # Errors
     /// Fails if the quorums might not intersect, or are larger than the cluster.
-    pub fn of(
+    pub(crate) fn of(
         nodes: usize,
         prepare: Option<usize>,
         accept: Option<usize>,
@@ -187,7 +186,7 @@ impl Quorums {
 /// The only timer of a CASPaxos node. It fires when the earliest of the node's internal per-key
 /// timers is due.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Wake;
+pub(crate) struct Wake;
 
 /// Number of ballot counter values that a node reserves with one disk write. After a restart, it
 /// resumes above the reserved values.
@@ -195,7 +194,7 @@ const BALLOT_RESERVATION_SIZE: u64 = 1000;
 
 /// A node of a CASPaxos cluster.
 #[derive(Clone, Debug)]
-pub struct Paxos {
+pub(crate) struct Paxos {
     id: NodeId,
     configuration: Arc<Configuration>,
     /// The voter and learner lists for `status`. They are cached because the status is polled
@@ -378,7 +377,7 @@ impl Replica for Paxos {
 /// Accessors for the invariant checker.
 impl Paxos {
     /// Returns the node's acceptor, with its promises and accepted states.
-    pub fn acceptor(&self) -> &Acceptor {
+    pub(crate) fn acceptor(&self) -> &Acceptor {
         &self.acceptor
     }
 }

@@ -34,6 +34,8 @@ use std::time::Duration;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::Rng;
 
+use super::Paxos;
+use super::events::Note;
 use super::garbage_collection::TombstoneGcStage;
 use super::key_state::{
     CachedChosenState, PaxosRound, PendingRequest, Proposal, RequestOrigin, RoundPhase,
@@ -42,9 +44,12 @@ use super::membership::REGISTER;
 use super::message::{Ballot, Body, KeyOperation};
 use super::mutants::Bug;
 use super::reconfiguration::MEMBERSHIP_TIMER_KEY;
-use super::{Note, Paxos};
-use crate::kv::{Command, Key, Output, Register, Value};
-use crate::replica::{Effects, NodeId, NodeSet, Refusal, Reply, RequestId, Time};
+use crate::kv::register::Register;
+use crate::kv::value::Value;
+use crate::kv::{Command, Key, Output};
+use crate::replica::effects::Effects;
+use crate::replica::node_collections::NodeSet;
+use crate::replica::{NodeId, Refusal, Reply, RequestId, Time};
 
 /// Returns a random duration between zero and `max`, inclusive.
 pub(super) fn random_duration(max: Duration, rng: &mut ChaCha8Rng) -> Duration {

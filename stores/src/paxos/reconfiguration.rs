@@ -20,14 +20,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use super::Paxos;
+use super::events::Note;
 use super::garbage_collection::ArchivedSession;
 use super::key_state::{PendingRequest, RequestOrigin};
 use super::membership::{Configuration, Members, REGISTER};
 use super::message::{Body, KeyOperation};
 use super::mutants::Bug;
-use super::{Note, Paxos};
 use crate::kv::{Command, Key, Op, Output};
-use crate::replica::{Admin, Effects, NodeId, Refusal, Reply, RequestId, Time};
+use crate::replica::effects::Effects;
+use crate::replica::{Admin, NodeId, Refusal, Reply, RequestId, Time};
 
 /// Default maximum number of keys that an acceptor returns in one page when it lists its keys.
 pub(super) const PAGE_KEYS_MAX: usize = 1000;

@@ -22,18 +22,18 @@ pub struct Settings {
 
 impl Settings {
     /// Majority quorums, with request forwarding.
-    pub const DEFAULT: Settings = Settings { prepare: None, accept: None, competes: false };
+    pub(crate) const DEFAULT: Settings = Settings { prepare: None, accept: None, competes: false };
 
     /// Returns the quorum sizes for `nodes` nodes.
     ///
     /// # Errors
     /// Fails if the quorums might not intersect, or are larger than the cluster.
-    pub fn quorums(self, nodes: usize) -> Result<Quorums, QuorumError> {
+    pub(crate) fn quorums(self, nodes: usize) -> Result<Quorums, QuorumError> {
         Quorums::of(nodes, self.prepare.map(usize::from), self.accept.map(usize::from))
     }
 
     /// Returns these settings, with unset values taken from `other`.
-    pub fn or(self, other: Settings) -> Settings {
+    pub(crate) fn or(self, other: Settings) -> Settings {
         Settings {
             prepare: self.prepare.or(other.prepare),
             accept: self.accept.or(other.accept),

@@ -5,11 +5,13 @@
 
 use rand::RngExt;
 
-use super::log::{EntryId, HardState, Payload};
+use super::events::Note;
+use super::log::{self, EntryId, HardState, Payload};
 use super::message::Body;
 use super::mutants::Bug;
-use super::{Candidate, Leader, Note, Raft, RoleState, Timer, log, mutants};
-use crate::replica::{Effects, NodeId, Time};
+use super::{Candidate, Leader, Raft, RoleState, Timer, mutants};
+use crate::replica::effects::Effects;
+use crate::replica::{NodeId, Time};
 
 impl Raft {
     /// Resets the election timer to a random timeout from the configured range. Randomisation makes

@@ -30,8 +30,10 @@ use super::log::Payload;
 use super::mutants::Bug;
 use super::read::ReadTarget;
 use crate::catalogue::UnknownName;
-use crate::kv::{Key, Step, Transaction, View};
-use crate::replica::{Effects, RequestId};
+use crate::kv::Key;
+use crate::kv::transaction::{Step, Transaction, View};
+use crate::replica::RequestId;
+use crate::replica::effects::Effects;
 
 /// The isolation level of transactions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -47,11 +49,11 @@ pub enum Isolation {
 
 impl Isolation {
     /// Every level.
-    pub const ALL: [Isolation; 3] =
+    const ALL: [Isolation; 3] =
         [Isolation::ReadCommitted, Isolation::Snapshot, Isolation::Serializable];
 
     /// Returns the name used on command lines.
-    pub fn name(self) -> &'static str {
+    fn name(self) -> &'static str {
         match self {
             Isolation::ReadCommitted => "read-committed",
             Isolation::Snapshot => "snapshot",

@@ -6,11 +6,13 @@
 //! its lease for the rest of its term. If the transfer takes longer than an election timeout, the
 //! leader aborts it and resumes normal operation.
 
+use super::events::Note;
 use super::message::Body;
 use super::mutants::Bug;
-use super::{Note, Raft, RoleState};
+use super::{Raft, RoleState};
 use crate::kv::Output;
-use crate::replica::{Effects, NodeId, Refusal, RequestId, Time};
+use crate::replica::effects::Effects;
+use crate::replica::{NodeId, Refusal, RequestId, Time};
 
 /// A leadership transfer in progress.
 #[derive(Clone, Debug)]

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::membership::Membership;
 use super::snapshot::Snapshot;
-use crate::kv;
+use crate::kv::{self, transaction};
 use crate::replica::{NodeId, RecoverError, Slot, Write};
 
 /// A term: Raft's logical clock (§3.3).
@@ -27,7 +27,7 @@ pub enum Payload {
     /// A command for the state machine.
     Command(Arc<kv::Command>),
     /// A transaction for the state machine.
-    Transaction(Arc<kv::Transaction>),
+    Transaction(Arc<transaction::Transaction>),
     /// A cluster configuration, in effect from this entry on (§4.1).
     Members(Arc<Membership>),
 }
@@ -106,7 +106,7 @@ impl Log {
     }
 
     /// Returns the entries after the snapshot.
-    pub fn entries(&self) -> &[Entry] {
+    pub(crate) fn entries(&self) -> &[Entry] {
         &self.entries
     }
 
@@ -116,13 +116,13 @@ impl Log {
     }
 
     /// Returns the term of the entry at the last index, or 0 if there is none.
-    pub fn last_term(&self) -> Term {
+    pub(crate) fn last_term(&self) -> Term {
         self.entries.last().map_or(self.base.term, |entry| entry.term)
     }
 
     /// Returns the term at `index`, or `None` if `index` is past the end of the log or before its
     /// [`base`](Self::base).
-    pub fn term_at(&self, index: Index) -> Option<Term> {
+    pub(crate) fn term_at(&self, index: Index) -> Option<Term> {
         if index == self.base.index {
             return Some(self.base.term);
         }
@@ -141,7 +141,7 @@ impl Log {
 
     /// Returns at most `count_max` entries starting at `from`. Their total size is at most
     /// `bytes_max`, unless the first entry alone exceeds it.
-    pub fn batch_from(&self, from: Index, count_max: u64, bytes_max: usize) -> Vec<Entry> {
+    pub(crate) fn batch_from(&self, from: Index, count_max: u64, bytes_max: usize) -> Vec<Entry> {
         let start = self.position(from).unwrap_or_default();
         let mut bytes = 0;
         let fits = |entry: &&Entry| {
@@ -180,13 +180,13 @@ impl Log {
 
     /// Returns the first index after the snapshot whose term is at least `term`, or one past the
     /// end if there is none. Uses binary search, since terms never decrease along a log.
-    pub fn first_of_term(&self, term: Term) -> Index {
+    pub(crate) fn first_of_term(&self, term: Term) -> Index {
         let before = self.entries.partition_point(|entry| entry.term < term);
         self.base.index + before as Index + 1
     }
 
     /// Returns the index of the last entry of `term`, if such an entry is known.
-    pub fn last_of_term(&self, term: Term) -> Option<Index> {
+    pub(crate) fn last_of_term(&self, term: Term) -> Option<Index> {
         let end = self.entries.partition_point(|entry| entry.term <= term);
         let index = self.base.index + end as Index;
         (index > 0 && self.term_at(index) == Some(term)).then_some(index)
@@ -214,13 +214,13 @@ pub enum Record {
 }
 
 /// The storage key of the current term and vote.
-pub const HARD: Slot = Slot::Numbered(0, 0);
+pub(crate) const HARD: Slot = Slot::Numbered(0, 0);
 /// The storage key of the snapshot.
-pub const SNAPSHOT: Slot = Slot::Numbered(1, 0);
+pub(crate) const SNAPSHOT: Slot = Slot::Numbered(1, 0);
 const LOG_NAMESPACE: u8 = 2;
 
 /// Returns the storage key of the log entry at `index`.
-pub fn entry_slot(index: Index) -> Slot {
+pub(crate) fn entry_slot(index: Index) -> Slot {
     Slot::Numbered(LOG_NAMESPACE, index)
 }
 

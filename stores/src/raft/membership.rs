@@ -25,12 +25,15 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::events::Note;
 use super::log::{Index, Payload};
 use super::mutants::Bug;
 use super::replication::Progress;
-use super::{Note, Raft, RoleState, mutants};
+use super::{Raft, RoleState, mutants};
 use crate::kv::Output;
-use crate::replica::{Admin, Effects, NodeId, NodeSet, Refusal, RequestId, Time};
+use crate::replica::effects::Effects;
+use crate::replica::node_collections::NodeSet;
+use crate::replica::{Admin, NodeId, Refusal, RequestId, Time};
 
 /// A configuration of the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,12 +48,12 @@ pub struct Membership {
 
 impl Membership {
     /// Creates a configuration with these voters and no learners.
-    pub fn of(voters: impl IntoIterator<Item = NodeId>) -> Self {
+    pub(crate) fn of(voters: impl IntoIterator<Item = NodeId>) -> Self {
         Membership { voters: voters.into_iter().collect(), ..Membership::default() }
     }
 
     /// Returns `true` if `node` is a voter.
-    pub fn is_voter(&self, node: NodeId) -> bool {
+    pub(crate) fn is_voter(&self, node: NodeId) -> bool {
         self.voters.contains(&node)
     }
 
@@ -174,7 +177,7 @@ impl Raft {
 
     /// Returns the current configuration as an `Arc`, for callers that retain it.
     #[inline]
-    pub fn configuration(&self) -> &Arc<Membership> {
+    pub(crate) fn configuration(&self) -> &Arc<Membership> {
         self.configurations.latest()
     }
 

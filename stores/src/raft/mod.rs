@@ -23,20 +23,19 @@
 //! AppendEntries requests do not: it sends them while writing the same entries to its own disk
 //! (§10.2.1), and counts itself towards a commit only once they are durable. The term in such a
 //! request is already durable, because the leader persisted it before requesting votes.
-#![doc(hidden)]
 
 mod election;
-mod events;
-mod isolation;
+pub(crate) mod events;
+pub mod isolation;
 mod leadership_transfer;
 pub mod log;
-pub mod membership;
+pub(crate) mod membership;
 pub mod message;
 pub mod mutants;
 mod quorum_contact;
 pub mod read;
 mod replication;
-mod settings;
+pub mod settings;
 pub mod snapshot;
 #[cfg(test)]
 mod tests;
@@ -49,22 +48,23 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 
 use crate::kv;
+use crate::replica::effects::Effects;
+use crate::replica::node_collections::NodeMap;
 use crate::replica::{
-    Effects, Input, NodeId, NodeMap, RecoverError, Refusal, Replica, Request, RequestId, Role,
-    Setup, Slot, Status, Ticket, Time,
+    Input, NodeId, RecoverError, Refusal, Replica, Request, RequestId, Role, Setup, Slot, Status,
+    Ticket, Time,
 };
-pub use events::Note;
-pub use isolation::Isolation;
+use events::Note;
+use isolation::Isolation;
 use leadership_transfer::LeadershipTransfer;
 use log::{EntryId, HardState, Index, Log, Payload, Record, RecoveredState, Term};
 use membership::{ConfigurationHistory, Membership, MembershipChange};
 use message::{Body, Message};
-use mutants::{Bug, BugState};
+use mutants::Bug;
+use mutants::bug_state::BugState;
 use quorum_contact::QuorumContact;
-pub use read::ReadMode;
-use read::{PendingReads, ReadTarget};
+use read::{PendingReads, ReadMode, ReadTarget};
 use replication::Progress;
-pub use settings::{Election, Settings};
 use snapshot::{IncomingSnapshot, Snapshot};
 
 /// The settings of a node.
@@ -100,7 +100,7 @@ pub struct Options {
     /// Maximum number of pending writes on a leader. The same limit applies to pending reads.
     pub requests_max: usize,
     /// If set, the client session table has this capacity and starts out full, so that tests
-    /// exercise eviction; see [`kv::Store::with_full_session_table`].
+    /// exercise eviction; see `kv::Store::with_full_session_table`.
     pub sessions_max: Option<usize>,
     /// Number of applied entries after which the log is compacted into a snapshot (§5.1).
     pub snapshot_every: u64,
@@ -410,7 +410,7 @@ impl Raft {
     }
 
     /// Returns the index of the last log entry that is durable on this node.
-    pub fn durable_index(&self) -> Index {
+    pub(crate) fn durable_index(&self) -> Index {
         self.durable
     }
 

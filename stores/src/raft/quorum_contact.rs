@@ -19,7 +19,8 @@ use std::time::Duration;
 
 use super::mutants::Bug;
 use super::{Options, Raft, RoleState};
-use crate::replica::{Effects, Time};
+use crate::replica::Time;
+use crate::replica::effects::Effects;
 
 /// Maximum number of unacknowledged heartbeat rounds that a leader tracks. If check quorum is
 /// disabled, an isolated leader would otherwise accumulate them without limit.

@@ -23,7 +23,8 @@ use super::mutants::Bug;
 use super::{Raft, RoleState};
 use crate::catalogue::UnknownName;
 use crate::kv;
-use crate::replica::{Effects, Refusal, RequestId};
+use crate::replica::effects::Effects;
+use crate::replica::{Refusal, RequestId};
 
 /// The method used to serve reads.
 #[derive(

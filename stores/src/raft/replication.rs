@@ -4,15 +4,17 @@
 //! The node never blocks on the disk. Writes that accumulate during one fsync become durable
 //! together in the next (group commit).
 
-use super::log::{Entry, Index, Payload, Term};
+use super::events::Note;
+use super::log::{self, Entry, Index, Payload, Term};
 use super::message::{Body, Outcome};
 use super::mutants::Bug;
 use super::quorum_contact::QuorumContact;
 use super::read::PendingReads;
 use super::snapshot::SnapshotTransfer;
-use super::{Leader, Note, Raft, RoleState, Timer, UnsyncedWrite, log};
+use super::{Leader, Raft, RoleState, Timer, UnsyncedWrite};
 use crate::kv;
-use crate::replica::{Effects, NodeId, Refusal, RequestId, Time};
+use crate::replica::effects::Effects;
+use crate::replica::{NodeId, Refusal, RequestId, Time};
 
 /// A leader's view of a follower's log.
 #[derive(Clone, Debug)]

@@ -6,7 +6,8 @@ use std::ops::RangeInclusive;
 use std::str::FromStr;
 use std::time::Duration;
 
-use super::{Isolation, ReadMode};
+use super::isolation::Isolation;
+use super::read::ReadMode;
 use crate::catalogue::UnknownName;
 
 /// User-selectable Raft settings: read mode, election timeouts and isolation level.
@@ -31,7 +32,7 @@ pub struct Election {
 
 impl Settings {
     /// Read-index reads, default timeouts and strictly serializable transactions.
-    pub const DEFAULT: Settings =
+    pub(crate) const DEFAULT: Settings =
         Settings { reads: ReadMode::ReadIndex, election: None, isolation: None };
 }
 
@@ -39,7 +40,7 @@ impl Election {
     /// Allowed range for the minimum and maximum election timeout, in milliseconds. Shorter
     /// timeouts cause constant elections on a busy machine; with longer ones, a run may end before
     /// a leader is elected.
-    pub const BOUNDS_MS: RangeInclusive<u64> = 50..=10_000;
+    const BOUNDS_MS: RangeInclusive<u64> = 50..=10_000;
 }
 
 impl fmt::Display for Settings {

@@ -15,14 +15,16 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::events::Note;
 use super::log::{self, EntryId, Index, Log};
 use super::membership::Membership;
 use super::message::{Body, Chunk, Outcome};
 use super::mutants::Bug;
 use super::replication::ReplicationMode;
-use super::{Note, Raft, RoleState, UnsyncedWrite, mutants};
+use super::{Raft, RoleState, UnsyncedWrite, mutants};
 use crate::kv;
-use crate::replica::{Effects, NodeId};
+use crate::replica::NodeId;
+use crate::replica::effects::Effects;
 
 /// The state that replaces a prefix of the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -7,7 +7,6 @@ use super::{Effect, NodeId, Replica, Ticket};
 /// Holds messages and replies back until the disk writes that they depend on are durable. Used by
 /// both the live node and the simulator.
 #[derive(Clone, Debug)]
-#[doc(hidden)]
 pub struct Gate<R: Replica> {
     durable: Ticket,
     /// The held messages and replies, sorted by the sequence number of the disk write that each

@@ -43,7 +43,7 @@ impl<R: Replica> Effects<R> {
 
     /// Returns the sequence number of the latest batch of disk writes, or [`Ticket::NONE`] if there
     /// is none.
-    pub fn last_ticket(&self) -> Ticket {
+    pub(crate) fn last_ticket(&self) -> Ticket {
         self.last_ticket
     }
 
@@ -56,7 +56,7 @@ impl<R: Replica> Effects<R> {
     /// Sends `message` to a peer without waiting for the disk. Use only for messages that depend on
     /// no pending write.
     #[inline]
-    pub fn send_at_once(&mut self, to: NodeId, message: R::Message) {
+    pub(crate) fn send_at_once(&mut self, to: NodeId, message: R::Message) {
         self.push(Effect::Send { after: Ticket::NONE, to, message });
     }
 
@@ -67,14 +67,14 @@ impl<R: Replica> Effects<R> {
 
     /// Replies to a client once the disk writes up to sequence number `after` are durable. Use only
     /// for replies that depend on no later write.
-    pub fn reply_after(&mut self, after: Ticket, to: RequestId, reply: Reply) {
+    pub(crate) fn reply_after(&mut self, after: Ticket, to: RequestId, reply: Reply) {
         self.push(Effect::Reply { after, to, reply });
     }
 
     /// Replies to a client without waiting for the disk. Use only for replies that depend on no
     /// pending write.
     #[inline]
-    pub fn reply_at_once(&mut self, to: RequestId, reply: Reply) {
+    pub(crate) fn reply_at_once(&mut self, to: RequestId, reply: Reply) {
         self.push(Effect::Reply { after: Ticket::NONE, to, reply });
     }
 
@@ -98,6 +98,31 @@ impl<R: Replica> Effects<R> {
         }
     }
 
+    #[inline(always)]
+    fn push(&mut self, effect: Effect<R>) {
+        self.list.push(effect);
+        if self.list.len() > EFFECTS_BEFORE_SIZE_CHECK {
+            self.check_limits();
+        }
+    }
+
+    /// Adds the size of the latest effect to the total, and enforces the limits on the effects of
+    /// one input.
+    ///
+    /// # Panics
+    /// Panics if a limit is reached. A panic is the only way to stop an infinite loop in the
+    /// protocol before it exhausts memory.
+    #[cold]
+    fn check_limits(&mut self) {
+        self.bytes += self.list.last().map_or(0, Effect::size);
+        let (count, megabytes) = (self.list.len(), self.bytes >> 20);
+        self.endless = count >= EFFECTS_PER_INPUT_MAX || self.bytes >= EFFECT_BYTES_PER_INPUT_MAX;
+        assert!(!self.endless, "{count} effects of {megabytes} MB in one step: an endless loop");
+    }
+}
+
+#[doc(hidden)]
+impl<R: Replica> Effects<R> {
     /// Returns `true` if there are no collected effects.
     pub fn is_empty(&self) -> bool {
         self.list.is_empty()
@@ -120,28 +145,6 @@ impl<R: Replica> Effects<R> {
     /// produced too many effects.
     pub fn is_endless(&self) -> bool {
         self.endless
-    }
-
-    #[inline(always)]
-    fn push(&mut self, effect: Effect<R>) {
-        self.list.push(effect);
-        if self.list.len() > EFFECTS_BEFORE_SIZE_CHECK {
-            self.check_limits();
-        }
-    }
-
-    /// Adds the size of the latest effect to the total, and enforces the limits on the effects of
-    /// one input.
-    ///
-    /// # Panics
-    /// Panics if a limit is reached. A panic is the only way to stop an infinite loop in the
-    /// protocol before it exhausts memory.
-    #[cold]
-    fn check_limits(&mut self) {
-        self.bytes += self.list.last().map_or(0, Effect::size);
-        let (count, megabytes) = (self.list.len(), self.bytes >> 20);
-        self.endless = count >= EFFECTS_PER_INPUT_MAX || self.bytes >= EFFECT_BYTES_PER_INPUT_MAX;
-        assert!(!self.endless, "{count} effects of {megabytes} MB in one step: an endless loop");
     }
 }
 
@@ -180,7 +183,8 @@ mod tests {
     use std::panic::{self, AssertUnwindSafe};
 
     use super::*;
-    use crate::kv::{Output, Value};
+    use crate::kv::Output;
+    use crate::kv::value::Value;
     use crate::raft::Raft;
     use crate::replica::Refusal;
 

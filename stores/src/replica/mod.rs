@@ -33,8 +33,8 @@
 //! **Durability before sending.** An [`Effect::Send`] or [`Effect::Reply`] carries a ticket,
 //! `after`, and leaves the node only when that ticket is durable. [`Effects::send`] and
 //! [`Effects::reply`] wait for everything persisted so far, so they are safe by default.
-//! [`Effects::send_at_once`] and [`Effects::reply_at_once`] are for messages that depend on no
-//! pending write, and each use explains why. Every host uses a [`Gate`] to hold messages back. A
+//! `Effects::send_at_once` and `Effects::reply_at_once` are for messages that depend on no
+//! pending write, and each use explains why. Every host uses a [`Gate`](durability_gate::Gate) to hold messages back. A
 //! crash loses the held messages along with the writes that they wait for.
 //!
 //! **The network** may lose, delay, duplicate and reorder messages; effects that wait for different
@@ -50,9 +50,9 @@
 //! **Crash and recovery.** A crash discards the core, its timers and all messages held by the gate.
 //! [`Replica::recover`] builds a new incarnation from the records on disk.
 
-mod durability_gate;
-mod effects;
-mod node_collections;
+pub(crate) mod durability_gate;
+pub(crate) mod effects;
+pub(crate) mod node_collections;
 
 use std::fmt::{self, Debug, Display};
 use std::hash::Hash;
@@ -62,10 +62,10 @@ use std::time::Duration;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::kv;
-pub use durability_gate::Gate;
+use crate::kv::context::Context;
+use crate::kv::{self, transaction};
+
 pub use effects::Effects;
-pub use node_collections::{NodeMap, NodeSet};
 
 /// A reading of the node's own monotonic clock, relative to an arbitrary starting point.
 pub type Time = Duration;
@@ -84,13 +84,12 @@ impl Display for NodeId {
 /// The sequence number of a batch of disk writes; see the [module documentation](self).
 /// `Ticket::NONE` precedes the first batch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct Ticket(pub u64);
 
 impl Ticket {
     /// The sequence number before the first batch of disk writes. A message or reply that depends
     /// on it does not wait for the disk.
-    pub const NONE: Ticket = Ticket(0);
+    pub(crate) const NONE: Ticket = Ticket(0);
 }
 
 /// The id of a client request, unique on a node until it restarts.
@@ -285,7 +284,7 @@ pub enum Request {
     Write(kv::Command),
     /// Runs an atomic multi-key transaction. A store that replicates each key separately rejects it
     /// with [`Refusal::no_transactions`].
-    Transaction(kv::Transaction),
+    Transaction(transaction::Transaction),
     /// An administrative request. A reply of [`kv::Output::Done`] means that the change is
     /// complete.
     Admin(Admin),
@@ -293,7 +292,7 @@ pub enum Request {
     /// reply. Stores that do not use causal contexts reject it with [`Refusal::no_contexts`].
     Causal {
         /// The versions that the client has seen.
-        context: kv::Context,
+        context: Context,
         /// The read or write.
         request: Box<Request>,
     },
@@ -301,7 +300,6 @@ pub enum Request {
 
 /// An operator's request to change the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[doc(hidden)]
 pub enum Admin {
     /// Transfers leadership. The request completes when this node has stepped down in favour of
     /// `to`.
@@ -395,7 +393,7 @@ impl Refusal {
 
     /// Returns `true` if a write that got this error has definitely not taken effect and never
     /// will.
-    pub fn is_definite(&self) -> bool {
+    pub(crate) fn is_definite(&self) -> bool {
         match self {
             Refusal::NotLeader { .. }
             | Refusal::NotMember { .. }

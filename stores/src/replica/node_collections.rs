@@ -12,12 +12,11 @@ use super::NodeId;
 
 /// A sorted set of nodes.
 #[derive(Clone, Default, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct NodeSet(SmallVec<[NodeId; 8]>);
 
 impl NodeSet {
     /// Inserts `node` if it is absent.
-    pub fn insert(&mut self, node: NodeId) {
+    pub(crate) fn insert(&mut self, node: NodeId) {
         if self.last().is_none_or(|last| *last < node) {
             self.0.push(node);
         } else if let Err(index) = self.binary_search(&node) {
@@ -26,7 +25,7 @@ impl NodeSet {
     }
 
     /// Removes `node` if it is present.
-    pub fn remove(&mut self, node: NodeId) {
+    pub(crate) fn remove(&mut self, node: NodeId) {
         self.0.retain(|other| *other != node);
     }
 }
@@ -77,7 +76,6 @@ impl<'de> Deserialize<'de> for NodeSet {
 
 /// A map from nodes to values, stored in a vector indexed by node id.
 #[derive(Clone, Debug)]
-#[doc(hidden)]
 pub struct NodeMap<V>(Vec<Option<V>>);
 
 impl<V> Default for NodeMap<V> {
@@ -89,13 +87,13 @@ impl<V> Default for NodeMap<V> {
 impl<V> NodeMap<V> {
     /// Returns the value for `node`.
     #[inline]
-    pub fn get(&self, node: NodeId) -> Option<&V> {
+    pub(crate) fn get(&self, node: NodeId) -> Option<&V> {
         self.0.get(usize::from(node.0))?.as_ref()
     }
 
     /// Returns a mutable reference to the value for `node`.
     #[inline]
-    pub fn get_mut(&mut self, node: NodeId) -> Option<&mut V> {
+    pub(crate) fn get_mut(&mut self, node: NodeId) -> Option<&mut V> {
         self.0.get_mut(usize::from(node.0))?.as_mut()
     }
 
@@ -115,7 +113,7 @@ impl<V> NodeMap<V> {
     }
 
     /// Iterates mutably over the entries in node order.
-    pub fn iter_mut(&mut self) -> impl Iterator<Item = (NodeId, &mut V)> {
+    pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = (NodeId, &mut V)> {
         let slots = self.0.iter_mut().zip(0..=u16::MAX);
         slots.filter_map(|(value, number)| Some((NodeId(number), value.as_mut()?)))
     }

@@ -5,9 +5,10 @@ use std::net::{SocketAddr, TcpListener};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use rashomon_stores::node::server::{SEQUENCE_HEADER, SESSION_HEADER, StatusBody};
-use rashomon_stores::node::{Config, Node, NodeError, QuorumSizes, Snapshots, Timing};
-use rashomon_stores::raft::ReadMode;
+use rashomon_stores::internal::node::config::{QuorumSizes, Snapshots, Timing};
+use rashomon_stores::internal::node::server::{SEQUENCE_HEADER, SESSION_HEADER, StatusBody};
+use rashomon_stores::internal::raft::read::ReadMode;
+use rashomon_stores::node::{Config, Node, NodeError};
 use rashomon_stores::replica::{NodeId, Role};
 use reqwest::{Client, Method, RequestBuilder, StatusCode};
 use serde_json::Value;

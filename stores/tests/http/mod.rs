@@ -5,16 +5,20 @@ mod snapshots;
 
 use std::time::{Duration, Instant};
 
-use cluster::{Cluster, TIMEOUT};
-use rashomon_stores::kv::STEPS_MAX;
-use rashomon_stores::node::server::{
+use rashomon_stores::internal::kv::transaction::STEPS_MAX;
+use rashomon_stores::internal::node::config::Snapshots;
+use rashomon_stores::internal::node::faults::NodeFault;
+use rashomon_stores::internal::node::server::{
     CLIENT_MAX, CONTEXT_HEADER, DEPTH_MAX, KEY_MAX, SEQUENCE_HEADER, SESSION_HEADER, TO_HEADER,
     VALUE_MAX, addressee,
 };
-use rashomon_stores::node::{Node, NodeError, NodeFault, Snapshots, StorageError};
+use rashomon_stores::internal::node::storage::StorageError;
+use rashomon_stores::node::{Node, NodeError};
 use rashomon_stores::replica::NodeId;
 use reqwest::{Method, StatusCode};
 use serde_json::{Value, json};
+
+use cluster::{Cluster, TIMEOUT};
 
 const N1: NodeId = NodeId(1);
 

@@ -3,12 +3,14 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use super::cluster::{Cluster, TIMEOUT};
-use rashomon_stores::node::{InFlightMessage, PartBody, SnapshotBody, Snapshots};
-use rashomon_stores::observe::cut::Cut;
+use rashomon_stores::internal::node::config::Snapshots;
+use rashomon_stores::internal::node::snapshot::{InFlightMessage, PartBody, SnapshotBody};
+use rashomon_stores::internal::observe::cut::Cut;
 use rashomon_stores::replica::{NodeId, Status};
 use reqwest::{Method, StatusCode};
 use serde_json::{Value, json};
+
+use super::cluster::{Cluster, TIMEOUT};
 
 const ALL: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 

@@ -3,7 +3,7 @@
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use rashomon_harness::run::orders::Member;
+use rashomon_harness::internal::run::orders::Member;
 use rashomon_harness::system::Unsettled;
 use rashomon_nemesis::Node;
 use rashomon_stores::replica::{NodeId, Role, Status};

@@ -12,31 +12,42 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use rashomon_checker::verdict::Finding;
+use rashomon_checker::internal::verdict::finding::Finding;
+use rashomon_harness::internal::run::final_readers::FINAL_READERS;
+use rashomon_harness::internal::run::orders::{Member, Reply, Task};
+use rashomon_harness::internal::system::cluster_state::Membership;
+use rashomon_harness::internal::system::cluster_state::Survivors;
+use rashomon_harness::internal::system::command_environment::CommandEnvironment;
 use rashomon_harness::plan::Plan;
-use rashomon_harness::run::FINAL_READERS;
-use rashomon_harness::run::orders::{Member, Reply, Task};
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{
-    Applied, BoxFuture, Client, Cluster, CommandEnvironment, Leader, Membership, Survivors,
-    SystemError, Unsettled,
+    Applied, BoxFuture, Client, Cluster, Leader, SystemError, Unsettled,
 };
-use rashomon_nemesis::{
-    Action, CleanupJournal, Grudge, InjectError, Injector, KeptFaults, Launch, LinkError, Links,
-    Node, NodeProcess, Outcome, Part,
-};
-use rashomon_stores::catalogue::Store;
-use rashomon_stores::node::server::StatusBody;
-use rashomon_stores::node::{Config, QuorumSizes, Snapshots, Timing};
-use rashomon_stores::raft::{Election, ReadMode, Settings};
+use rashomon_nemesis::internal::inject::injector::outcome::Outcome;
+use rashomon_nemesis::internal::inject::injector::{InjectError, Injector};
+use rashomon_nemesis::internal::inject::link::{LinkError, Links};
+use rashomon_nemesis::internal::language::fault::node_fault::KeptFaults;
+use rashomon_nemesis::internal::os::journal::CleanupJournal;
+use rashomon_nemesis::internal::os::process::{Launch, NodeProcess};
+use rashomon_nemesis::{Action, Grudge, Node, Part};
+use rashomon_stores::internal::catalogue::Store;
+use rashomon_stores::internal::node::config::{QuorumSizes, Snapshots, Timing};
+use rashomon_stores::internal::node::server::StatusBody;
+use rashomon_stores::internal::raft::read::ReadMode;
+use rashomon_stores::internal::raft::settings::{Election, Settings};
+use rashomon_stores::node::Config;
 use rashomon_stores::replica::{NodeId, Role, Status};
 use reqwest::{Client as Http, Method, StatusCode};
 use serde_json::{Value as Json, json};
 
 use super::agree::{agree, member};
 use super::http::{HttpClient, NodeAddresses};
+use crate::builtin::system::progress_timeout;
 use crate::cluster::faults::FaultTracker;
-use crate::cluster::monitor::{ExpectedExit, FaultCondition, Monitor, Rules, fatal_report, log};
+use crate::cluster::monitor::evidence::fatal_report;
+use crate::cluster::monitor::fault_conditions::FaultCondition;
+use crate::cluster::monitor::rules::{ExpectedExit, Rules};
+use crate::cluster::monitor::{Monitor, log};
 
 /// Timeout for a node to start. It is long, so that a busy machine does not cause a spurious
 /// failure.
@@ -123,7 +134,6 @@ impl ProtocolSettings {
 }
 
 /// Returns the settings that the nodes of `store` have in a live run.
-#[doc(hidden)]
 pub fn live_config(store: Store, bug: Option<&str>) -> Config {
     ProtocolSettings::from(store).config(bug)
 }
@@ -384,7 +394,7 @@ impl LocalCluster {
 
 impl Cluster for LocalCluster {
     fn patience(&self) -> Duration {
-        super::progress_timeout(self.core.timing.election_max_ms)
+        progress_timeout(self.core.timing.election_max_ms)
     }
 
     fn client(&self, number: u16, process: u64) -> Result<Box<dyn Client>, SystemError> {
@@ -659,7 +669,6 @@ fn is_cluster_serving(statuses: &[(Node, Option<Status>)]) -> bool {
 
 /// Returns the path of the file to which the node with the directory `node_dir` writes its listening
 /// address.
-#[doc(hidden)]
 pub fn address_file(node_dir: &Path) -> PathBuf {
     node_dir.join("address")
 }

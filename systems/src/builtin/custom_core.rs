@@ -4,7 +4,7 @@
 //! binary must start like this:
 //!
 //! ```no_run
-//! # use rashomon_stores::{node::Node, raft::Raft};
+//! # use rashomon_stores::{node::Node, internal::raft::Raft};
 //! # use rashomon_systems::builtin::node;
 //! if let Some(config) = node::requested() {
 //!     node::serve(&config, async |config| Node::start_core::<Raft>(config, Default::default()).await)?;
@@ -19,8 +19,8 @@ use std::ops::RangeInclusive;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
-use rashomon_stores::node::Timing;
-use rashomon_stores::raft::ReadMode;
+use rashomon_stores::internal::node::config::Timing;
+use rashomon_stores::internal::raft::read::ReadMode;
 
 use super::cluster::{ProtocolSettings, start};
 

@@ -1,20 +1,23 @@
-//! The HTTP client of the built-in stores. The retry logic is in [`rashomon_harness::retry`].
+//! The HTTP client of the built-in stores. The retry logic is in [`retry`](rashomon_harness::internal::retry).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::{Arc, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::{Duration, Instant};
 
-use rashomon_checker::consistency::MISMATCH;
 use rashomon_checker::history::Value;
+use rashomon_checker::internal::consistency::objects::MISMATCH;
+use rashomon_harness::embedded::Attempt;
+use rashomon_harness::internal::retry::{Next, RETRY_DELAY, RetryState};
+use rashomon_harness::internal::run_files::transcript;
 use rashomon_harness::operation::{Answer, Operation};
-use rashomon_harness::retry::{Attempt, Next, RETRY_DELAY, RetryState};
-use rashomon_harness::system::{BoxFuture, Client, transcript};
+use rashomon_harness::system::{BoxFuture, Client};
 use rashomon_nemesis::Node;
-use rashomon_nemesis::shortage::Shortage;
-use rashomon_stores::kv::Context;
-use rashomon_stores::kv::{Command, Op, Transaction};
-use rashomon_stores::node::server::{CONTEXT_HEADER, TO_HEADER, addressee};
+use rashomon_nemesis::internal::os::shortage::Shortage;
+use rashomon_stores::internal::kv::context::Context;
+use rashomon_stores::internal::kv::transaction::Transaction;
+use rashomon_stores::internal::node::server::{CONTEXT_HEADER, TO_HEADER, addressee};
+use rashomon_stores::kv::{Command, Op};
 use rashomon_stores::replica::Request;
 use reqwest::{Method, RequestBuilder, Response, StatusCode};
 use serde::Deserialize;

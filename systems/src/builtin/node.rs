@@ -7,10 +7,12 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use rashomon_harness::system::SystemError;
-use rashomon_stores::node::{Config, Node, NodeError, NodeFault, NodeFaults};
+use rashomon_stores::internal::node::faults::{NodeFault, NodeFaults};
+use rashomon_stores::internal::node::volatile_file::declare_data_temporary;
+use rashomon_stores::node::{Config, Node, NodeError};
 use tokio::io::{AsyncBufReadExt, BufReader};
 
-use super::address_file;
+use super::cluster::address_file;
 
 /// The exit code of a node after an injected power loss.
 const POWER_LOSS_EXIT_CODE: i32 = 4;
@@ -34,7 +36,7 @@ pub fn serve(
     start: impl AsyncFnOnce(Config) -> Result<Node, NodeError>,
 ) -> Result<(), SystemError> {
     exit_with_parent();
-    rashomon_stores::node::declare_data_temporary();
+    declare_data_temporary();
     let io = |source| SystemError::Io { what: format!("cannot read {}", file.display()), source };
     let config = serde_json::from_slice(&fs::read(file).map_err(io)?);
     let config: Config = config.map_err(io::Error::from).map_err(io)?;

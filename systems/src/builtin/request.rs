@@ -3,7 +3,9 @@
 
 use rashomon_checker::history::Value;
 use rashomon_harness::operation::Operation;
-use rashomon_stores::kv::{self, Command, Op, Session, Transaction};
+use rashomon_stores::internal::kv::session::Session;
+use rashomon_stores::internal::kv::transaction::Transaction;
+use rashomon_stores::kv::{self, Command, Op};
 use rashomon_stores::replica::Request;
 
 use super::transactions;
@@ -39,7 +41,7 @@ pub fn key(operation: &Operation) -> kv::Key {
 }
 
 /// Converts a history value to a store value.
-pub fn store_value(value: &Value) -> kv::Value {
+pub(crate) fn store_value(value: &Value) -> kv::Value {
     match value {
         Value::Nil => kv::Value::Null,
         Value::Bool(flag) => kv::Value::Bool(*flag),

@@ -1,20 +1,20 @@
 //! Takes a consistent global snapshot of a running cluster. One node initiates the snapshot, and
-//! each node's part of it is then collected; see [`rashomon_stores::observe::cut`].
+//! each node's part of it is then collected; see [`cut`](rashomon_stores::internal::observe::cut).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use rashomon_stores::node::server::StatusBody;
-use rashomon_stores::node::{InFlightMessage, PartBody, SnapshotBody};
-use rashomon_stores::observe::cut::{Cut, CutError};
+use rashomon_harness::run::run_dir::RunDir;
+use rashomon_stores::internal::node::server::StatusBody;
+use rashomon_stores::internal::node::snapshot::{InFlightMessage, PartBody, SnapshotBody};
+use rashomon_stores::internal::observe::cut::{Cut, CutError};
 use rashomon_stores::replica::{NodeId, Role, Status};
 use reqwest::{Client, RequestBuilder};
 use serde::de::DeserializeOwned;
 
-use super::address_file;
-use rashomon_harness::run::run_dir::RunDir;
+use super::cluster::address_file;
 
 /// Timeout of one HTTP request.
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
@@ -195,6 +195,7 @@ pub fn converged(cut: &Cut<Status, InFlightMessage>) -> Option<bool> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::builtin::cluster::address_file;
 
     #[test]
     fn addresses_come_from_urls_or_run_directories() {

@@ -8,9 +8,12 @@
 //! | `read` without a key | read all accounts |
 
 use rashomon_checker::history::Value;
-use rashomon_harness::operation::{self, Operation, TRANSACTION, field};
-use rashomon_harness::workload::bank::ACCOUNTS;
-use rashomon_stores::kv::{self, Step};
+use rashomon_harness::internal::operation::functions::field;
+use rashomon_harness::internal::operation::transaction::{self, TRANSACTION};
+use rashomon_harness::internal::workload::transactions::bank::ACCOUNTS;
+use rashomon_harness::operation::Operation;
+use rashomon_stores::internal::kv::transaction::Step;
+use rashomon_stores::kv;
 
 use super::request::{history_value, store_value};
 
@@ -31,7 +34,7 @@ pub(super) fn steps(operation: &Operation) -> Option<Vec<Step>> {
     }
 }
 
-fn to_store_step(step: &operation::Step) -> Option<Step> {
+fn to_store_step(step: &transaction::Step) -> Option<Step> {
     let (key, value) = (step.key.name().as_str().into(), store_value(&step.value));
     match &*step.f {
         "r" => Some(Step::Read { key }),
@@ -63,6 +66,9 @@ pub fn result_value(operation: &Operation, reads: &[kv::Value]) -> Value {
 
 #[cfg(test)]
 mod tests {
+    use rashomon_harness::internal::workload::transactions::bank::ACCOUNTS;
+    use rashomon_stores::internal::kv::transaction::Step;
+
     use super::*;
 
     fn int(value: i64) -> kv::Value {

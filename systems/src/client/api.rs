@@ -2,7 +2,8 @@
 
 use std::path::Path;
 
-pub(crate) use rashomon_harness::client::*;
+use rashomon_harness::internal::client::Endpoint;
+use rashomon_harness::internal::client::status::NotServing;
 
 /// Returns the last non-empty line of a log, which usually explains why the process exited.
 pub(crate) fn last_line(log: &Path) -> Option<String> {

@@ -8,8 +8,10 @@
 use std::collections::BTreeMap;
 
 use rashomon_checker::history::Value;
-use rashomon_harness::operation::{Operation, Step, TRANSACTION, field};
-use rashomon_harness::workload::bank::ACCOUNTS;
+use rashomon_harness::internal::operation::functions::field;
+use rashomon_harness::internal::operation::transaction::{Step, TRANSACTION};
+use rashomon_harness::internal::workload::transactions::bank::ACCOUNTS;
+use rashomon_harness::operation::Operation;
 
 /// A map from key names to values.
 pub(crate) type KeyValues = BTreeMap<String, Value>;

@@ -3,14 +3,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rashomon_checker::verdict::Finding;
+use rashomon_checker::internal::verdict::finding::Finding;
 use rashomon_harness::system::{Applied, Ended, SystemError};
-use rashomon_nemesis::{
-    Action, InjectError, Injector, KeptFaults, LinkImpact, Network, Node, NodeFault, Outcome, Part,
-    Shutdown,
-};
+use rashomon_nemesis::internal::inject::injector::outcome::Outcome;
+use rashomon_nemesis::internal::inject::injector::{InjectError, Injector};
+use rashomon_nemesis::internal::inject::link::LinkImpact;
+use rashomon_nemesis::internal::inject::network::Network;
+use rashomon_nemesis::internal::language::fault::node_fault::KeptFaults;
+use rashomon_nemesis::{Action, Node, NodeFault, Part, Shutdown};
 
-use crate::cluster::monitor::{FaultCondition, Monitor};
+use crate::cluster::monitor::Monitor;
+use crate::cluster::monitor::fault_conditions::FaultCondition;
 
 /// The fault injector and monitor of one cluster, with its active faults. `W` is the network
 /// between the nodes.
@@ -267,10 +270,14 @@ impl<W: Network> FaultTracker<W> {
 
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
-    use rashomon_nemesis::{ClockError, Links, ProcessError};
+    use rashomon_nemesis::Node;
+    use rashomon_nemesis::internal::inject::clock::ClockError;
+    use rashomon_nemesis::internal::inject::injector::{InjectError, Injector};
+    use rashomon_nemesis::internal::inject::link::Links;
+    use rashomon_nemesis::internal::os::process::ProcessError;
 
     use super::*;
-    use crate::cluster::monitor::Rules;
+    use crate::cluster::monitor::rules::Rules;
 
     #[tokio::test]
     async fn an_unsupported_fault_is_skipped_and_the_reason_is_recorded() {

@@ -12,9 +12,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use rashomon_harness::plan::Plan;
 use rashomon_harness::system::{BoxFuture, Unsuitable};
-use rashomon_nemesis::{
-    Action, CrashPoint, Directive, Fault, FaultPlan, Hit, Node, Pick, Shutdown, Supervisor, When,
-};
+use rashomon_nemesis::internal::inject::supervisor::Supervisor;
+use rashomon_nemesis::internal::language::directive::{Directive, When};
+use rashomon_nemesis::internal::language::fault::Fault;
+use rashomon_nemesis::internal::language::fault::crash_point::{CrashPoint, Hit};
+use rashomon_nemesis::internal::language::nodes::Pick;
+use rashomon_nemesis::{Action, FaultPlan, Node, Shutdown};
 use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
 
 #[derive(Debug)]

@@ -9,6 +9,6 @@ pub(crate) mod first_start_crash;
 pub(crate) mod managed_cluster;
 pub(crate) mod monitor;
 #[cfg(target_os = "linux")]
-pub(crate) mod supervision;
+mod supervision;
 #[cfg(target_os = "linux")]
 pub(crate) mod upgrade;

@@ -10,8 +10,9 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::{fs, io};
 
-use rashomon_nemesis::hosts::Confinement;
-use rashomon_nemesis::{Launch, Node};
+use rashomon_nemesis::Node;
+use rashomon_nemesis::internal::inject::hosts::confinement::Confinement;
+use rashomon_nemesis::internal::os::process::Launch;
 
 use crate::databases::binary::CommonSettings;
 
@@ -94,6 +95,9 @@ fn replace_symlink(link: &Path, target: &Path) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
+    use rashomon_nemesis::Node;
+    use rashomon_nemesis::internal::os::process::Launch;
+
     use super::*;
 
     #[test]

@@ -6,10 +6,10 @@ use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use rashomon_harness::run::inputs::Inputs;
+use rashomon_harness::internal::run_files::inputs::Inputs;
 use rashomon_harness::system::SystemError;
-use rashomon_nemesis::Tool;
-use rashomon_nemesis::runner;
+use rashomon_nemesis::internal::os::runner;
+use rashomon_nemesis::internal::os::tool::Tool;
 use tokio::process::Command;
 
 use crate::databases::config_file::Configuration;

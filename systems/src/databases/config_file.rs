@@ -10,9 +10,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
-use rashomon_harness::run::inputs::original_directory;
+use rashomon_harness::internal::run_files::inputs::original_directory;
 use rashomon_harness::system::SystemError;
-use rashomon_nemesis::hosts::Confinement;
+use rashomon_nemesis::internal::inject::hosts::confinement::Confinement;
 use regex::Regex;
 
 /// Maximum nesting depth of includes. The limit also breaks include cycles.

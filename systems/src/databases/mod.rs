@@ -23,6 +23,6 @@ pub(crate) mod server_version;
 #[cfg(target_os = "linux")]
 pub(crate) mod stress_settings;
 #[cfg(target_os = "linux")]
-pub(crate) mod varied_settings;
+mod varied_settings;
 #[cfg(all(target_os = "linux", feature = "zookeeper"))]
 pub(crate) mod zookeeper;

@@ -7,14 +7,15 @@ use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
+use rashomon_harness::internal::run_files::transcript;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_harness::system::transcript;
-use rashomon_nemesis::Launch;
-use rashomon_nemesis::runner;
+use rashomon_nemesis::internal::os::process::Launch;
+use rashomon_nemesis::internal::os::runner;
 use regex::Regex;
 use tokio::process::Command;
 
 use crate::databases::binary::VERSION_TIMEOUT;
+use crate::registry;
 
 /// Number of bytes that are searched at the start of the first node's log.
 const LOG_BYTES: u64 = 256 << 10;
@@ -95,7 +96,7 @@ pub(crate) async fn note_versions(store: &str, run: &RunDir) {
         File::open(run.node("n1").join("log")).map(|it| it.take(LOG_BYTES).read_to_end(&mut log));
     let log = String::from_utf8_lossy(&log);
     // The binary comes first, followed by that of an upgrade.
-    let programs = crate::find(store).map_or(Vec::new(), |system| system.inputs().programs);
+    let programs = registry::find(store).map_or(Vec::new(), |system| system.inputs().programs);
     for component in components(store) {
         let version = match (component.find(&log), programs.first()) {
             (None, Some(program)) => component.ask(program).await,
@@ -128,6 +129,7 @@ pub(crate) fn note_launch(launch: &Launch) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::registry::FEATURES;
 
     #[test]
     fn every_database_has_its_version_found_in_logs_and_in_the_output_of_its_binary() {
@@ -160,7 +162,7 @@ mod tests {
             let found: Vec<_> = components(store).iter().filter_map(|it| it.find(text)).collect();
             assert_eq!(found.join(", "), expected, "{text}");
         }
-        for (name, _) in crate::FEATURES {
+        for (name, _) in FEATURES {
             assert!(cases.iter().any(|case| case.0 == name), "{name}");
         }
     }

@@ -109,17 +109,17 @@ mod tests {
     fn stress_variants_keep_the_guarantees_unless_they_change_the_isolation_level() {
         let names = "etcd nats postgres patroni galera rabbitmq redis redis-cluster zookeeper";
         for name in names.split(' ') {
-            let system = crate::find(name).unwrap();
+            let system = crate::registry::find(name).unwrap();
             let (nodes, variants) = (system.nodes().1, system.stress_variants());
             assert!(!variants.is_empty(), "{name}");
             for variant in variants {
-                let profile = crate::find(&variant).unwrap().profile(nodes).unwrap();
+                let profile = crate::registry::find(&variant).unwrap().profile(nodes).unwrap();
                 let is_same = profile.guarantees == system.profile(nodes).unwrap().guarantees;
                 assert_eq!(is_same, !variant.contains("isolation="), "{variant}");
                 assert_eq!(profile.name, variant);
             }
         }
-        assert!(crate::find("etcd:statements=varied").is_err());
+        assert!(crate::registry::find("etcd:statements=varied").is_err());
     }
 
     #[test]

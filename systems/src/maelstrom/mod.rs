@@ -19,14 +19,13 @@
 //! it has written its first message, for at most five seconds. A request forwarded with a client's
 //! name in `src` counts as a client message: it has no latency and crosses partitions. A single
 //! node has no network faults and is not checked for convergence.
-#![doc(hidden)]
 
 mod client;
-mod network;
-pub(crate) mod nodes;
-mod options;
-mod protocol;
-mod setup;
+pub mod network;
+pub mod nodes;
+pub mod options;
+pub mod protocol;
+pub mod setup;
 mod success_rules;
 mod violation_advice;
 
@@ -38,43 +37,48 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use rashomon_checker::verdict::{Finding, FindingKind};
-use rashomon_harness::guarantees::Guarantees;
+use rashomon_checker::internal::common::text::quote;
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
+use rashomon_checker::verdict::Guarantees;
+use rashomon_harness::internal::plan::capabilities::Hosting;
+use rashomon_harness::internal::plan::models::ConsistencyModel;
+use rashomon_harness::internal::results::remarks::Remarks;
+use rashomon_harness::internal::run::final_readers::FINAL_READERS;
+use rashomon_harness::internal::run_files::inputs::Inputs;
+use rashomon_harness::internal::system::cluster_state::Ending;
+use rashomon_harness::internal::workload::Generator;
+use rashomon_harness::internal::workload::key_pool::KeyOptions;
+use rashomon_harness::internal::workload::maelstrom::generator as maelstrom_generator;
 use rashomon_harness::judge::Judged;
 use rashomon_harness::operation::{Operation, Outcome};
-use rashomon_harness::plan::{ConsistencyModel, Hosting, Plan};
-use rashomon_harness::results::Remarks;
-use rashomon_harness::run::FINAL_READERS;
-use rashomon_harness::run::inputs::Inputs;
+use rashomon_harness::plan::{Plan, WorkloadName};
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_harness::shell::quote;
 use rashomon_harness::system::{
-    Applied, BoxFuture, Client, Cluster, Ending, Profile, System, SystemError, Unsettled,
-    Unsuitable,
+    Applied, BoxFuture, Client, Cluster, Profile, System, SystemError, Unsettled, Unsuitable,
 };
-use rashomon_harness::workload::{Generator, KeyOptions, WorkloadName, maelstrom_generator};
-use rashomon_nemesis::{Action, FaultKind, FaultKinds, Injector, KeptFaults, Node};
+use rashomon_nemesis::internal::inject::injector::Injector;
+use rashomon_nemesis::internal::language::fault::node_fault::KeptFaults;
+use rashomon_nemesis::{Action, FaultKind, FaultKinds, Node};
 use serde_json::json;
 use tokio::task::JoinSet;
 
-pub use network::topology::Topology;
-pub use nodes::console::Console;
-pub use options::WorkloadOptions;
-pub use protocol::Protocol;
-pub use setup::{Latency, LatencyDistribution, RECOVERY_S, Setup, parse_availability, parse_name};
-
-use crate::SystemEntry;
 use crate::cluster::faults::FaultTracker;
 use crate::cluster::monitor::Monitor;
 use crate::programs::command_line;
+use crate::registry::SystemEntry;
 use crate::store_file::format::settings;
 use client::acknowledged_writes::AcknowledgedWrites;
 use client::exchange::Session;
 use client::{NoResponse, NodeClient, RpcClient};
 use network::Router;
+use network::topology::Topology;
+use nodes::console::Console;
 use nodes::node_names::NodeNames;
 use nodes::process_faults::Outages;
 use nodes::processes::{NodeIncidents, NodeProcesses};
+use options::WorkloadOptions;
+use protocol::Protocol;
+use setup::{Setup, parse_name};
 
 /// The registry entry for Maelstrom nodes.
 pub(crate) const MAELSTROM: SystemEntry = SystemEntry {

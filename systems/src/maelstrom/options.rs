@@ -1,10 +1,10 @@
 //! Settings for generating and checking operations, in addition to those of
-//! [`Setup`](super::Setup).
+//! [`Setup`](super::setup::Setup).
 
 use std::fmt;
 
-use rashomon_harness::plan::ConsistencyModel;
-use rashomon_harness::workload::KeyOptions;
+use rashomon_harness::internal::plan::models::ConsistencyModel;
+use rashomon_harness::internal::workload::key_pool::KeyOptions;
 
 /// The largest `max-txn-length`, which bounds the size of one request.
 const TXN_LENGTH_MAX: u32 = 100_000;

@@ -3,12 +3,14 @@
 
 use std::fmt;
 
-use rashomon_checker::consistency::{Clocks, Guarantee, MISMATCH};
+use rashomon_checker::consistency::{Clocks, Guarantee};
 use rashomon_checker::history::Value;
-use rashomon_checker::text::truncate_after;
-use rashomon_harness::guarantees::Guarantees;
-use rashomon_harness::operation::{Operation, Outcome, Step};
-use rashomon_harness::workload::ONE_OBJECT;
+use rashomon_checker::internal::common::text::truncate_after;
+use rashomon_checker::internal::consistency::objects::MISMATCH;
+use rashomon_checker::verdict::Guarantees;
+use rashomon_harness::internal::operation::transaction::Step;
+use rashomon_harness::internal::workload::ONE_OBJECT;
+use rashomon_harness::operation::{Operation, Outcome};
 use serde_json::{Value as Json, json};
 
 use super::network::exact_json;

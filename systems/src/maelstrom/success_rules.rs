@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use rashomon_harness::facts::is_mismatch;
+use rashomon_harness::internal::facts::is_mismatch;
 use rashomon_harness::operation::{Operation, Outcome};
 
 use super::nodes::process_faults::Unavailable;
@@ -116,8 +116,7 @@ impl SuccessCounts {
 #[cfg(test)]
 mod tests {
     use rashomon_checker::history::Value;
-
-    use rashomon_checker::consistency::MISMATCH;
+    use rashomon_checker::internal::consistency::objects::MISMATCH;
 
     use super::*;
 

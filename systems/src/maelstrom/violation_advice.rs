@@ -3,13 +3,17 @@
 
 use std::time::Duration;
 
-use rashomon_checker::Spec;
-use rashomon_checker::history::{EventType, History, Operation, Outcome, Value, read_file};
-use rashomon_checker::linearizability::Options;
-use rashomon_checker::transactions::{Anomaly, Violation};
-use rashomon_checker::verdict::{FindingKind, ModelChoice, VerdictKind};
-use rashomon_harness::cause::{Cause, Statement, Suspect};
-use rashomon_harness::guarantees::{Row, Status};
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::history::event::EventType;
+use rashomon_checker::internal::history::operation::{Operation, Outcome};
+use rashomon_checker::internal::history::read::read_file;
+use rashomon_checker::internal::transactions::anomaly::Anomaly;
+use rashomon_checker::internal::transactions::violation::Violation;
+use rashomon_checker::internal::verdict::finding::FindingKind;
+use rashomon_checker::internal::verdict::guarantees::{Row, Status};
+use rashomon_checker::internal::verdict::input::detect::ModelChoice;
+use rashomon_checker::{History, Options, Spec, VerdictKind};
+use rashomon_harness::internal::judge::cause::{Cause, Statement, Suspect};
 use rashomon_harness::judge::Judged;
 use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;

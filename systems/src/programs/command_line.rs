@@ -5,7 +5,7 @@
 
 use std::path::{Path, PathBuf};
 
-use rashomon_nemesis::Tool;
+use rashomon_nemesis::internal::os::tool::Tool;
 
 /// Commands that run another command, given as their argument.
 const WRAPPER_COMMANDS: [&str; 6] = ["env", "exec", "nice", "nohup", "setsid", "timeout"];

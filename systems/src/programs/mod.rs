@@ -7,8 +7,8 @@ pub(crate) mod message_limits;
 use std::io;
 use std::path::Path;
 
-use rashomon_checker::program::{LimitedLog, Log};
-use rashomon_harness::system::redaction::Masked;
+use rashomon_checker::internal::program::standard_error::{LimitedLog, Log};
+use rashomon_harness::internal::run_files::redaction::masked::Masked;
 
 /// Opens the log at `path` for the standard error of a client or workload program.
 pub(crate) fn open_log(path: &Path) -> io::Result<Log> {

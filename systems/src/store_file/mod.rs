@@ -12,10 +12,10 @@
 //! | `containers` | container images and Compose files |
 //! | `clients` | clients, custom workloads, the user's own commands and the smoke test |
 
-pub(crate) mod clients;
-pub(crate) mod containers;
-pub(crate) mod format;
-pub(crate) mod nodes;
+mod clients;
+pub mod containers;
+pub mod format;
+mod nodes;
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -24,21 +24,28 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use rashomon_harness::commands::Commands;
-use rashomon_harness::plan::{Hosting, MissingOperation, Plan};
-use rashomon_harness::results::Remarks;
-use rashomon_harness::run::inputs::{self, Inputs};
+use rashomon_checker::internal::verdict::finding::FindingKind;
+use rashomon_harness::internal::client::status::NotServing;
+use rashomon_harness::internal::client::{DatabaseApi, Endpoint, Endpoints};
+use rashomon_harness::internal::plan::capabilities::{Hosting, MissingOperation};
+use rashomon_harness::internal::results::remarks::Remarks;
+use rashomon_harness::internal::run_files::inputs::saving::files_below;
+use rashomon_harness::internal::run_files::inputs::{self, Inputs};
+use rashomon_harness::internal::run_files::redaction::{credentials, redact};
+use rashomon_harness::internal::system::properties::Properties;
+use rashomon_harness::internal::system::variation::Variation;
+use rashomon_harness::internal::text::text_file::{self, is_toml};
+use rashomon_harness::internal::workload::commands::Commands;
+use rashomon_harness::plan::{Plan, WorkloadName};
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_harness::system::redaction::{credentials, redact};
-use rashomon_harness::system::{
-    BoxFuture, Cluster, Profile, Properties, System, SystemError, Unsuitable, Variation,
-};
-use rashomon_harness::workload::WorkloadName;
-use rashomon_nemesis::{FaultKind, FaultKinds, Node, Tool};
+use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
+use rashomon_nemesis::internal::os::proxy_variables::add_external_hosts;
+use rashomon_nemesis::internal::os::tool::Tool;
+use rashomon_nemesis::{FaultKind, FaultKinds, Node};
 
-use crate::client::api::{DatabaseApi, Endpoint, Endpoints, NotServing};
 use crate::programs::command_line;
-use clients::smoke_test::{self, Survey};
+use clients::smoke_test;
+use clients::smoke_test::survey::Survey;
 use format::file::File;
 use format::ports::Ports;
 use format::settings::CONFINE_SETTING;
@@ -85,7 +92,7 @@ pub fn is_file(text: &str) -> bool {
 /// Returns the text of the store file that `path` stands for, unless it is a store file itself. The
 /// `settings` of a Compose file are its variables, except for the [`KEY_SETTINGS`].
 fn implied_store_file(path: &str, settings: &[(String, String)]) -> Option<String> {
-    if rashomon_harness::text_file::is_toml(path) {
+    if is_toml(path) {
         return None;
     }
     let (mut keys, mut variables) = (toml::Table::new(), toml::Table::new());
@@ -137,7 +144,7 @@ impl StoreFileDefinition {
             format::settings::read(named.map_or(settings, |(rest, _)| rest.trim_end_matches(',')))?;
         let name_setting = Plan::NAME_SETTING.trim_end_matches('=');
         settings.retain(|(name, _)| name != name_setting);
-        let file_text = rashomon_harness::text_file::read(Path::new(path)).unwrap_or_default();
+        let file_text = text_file::read(Path::new(path)).unwrap_or_default();
         for (name, value) in &mut settings {
             *value = credentials::withhold_from_setting(name, value, &file_text);
         }
@@ -448,9 +455,7 @@ impl System for StoreFileDefinition {
         inputs.programs.extend(of_containers.named);
         inputs.supporting_files.extend(of_containers.definitions);
         let templates = self.file.commands.iter().map(path).chain(of_containers.templates);
-        inputs
-            .supporting_files
-            .extend(templates.flat_map(|template| inputs::files_below(&template)));
+        inputs.supporting_files.extend(templates.flat_map(|template| files_below(&template)));
         inputs.mounted_directories.extend(of_containers.mounted_directories);
         inputs.mounted_files.extend(of_containers.mounted_files);
         #[cfg(target_os = "linux")]
@@ -571,7 +576,7 @@ fn explain_failure(
     directory: &RunDir,
 ) -> SystemError {
     let mut findings = cluster.take_findings().into_iter();
-    let cause = findings.find(|it| it.kind == rashomon_checker::verdict::FindingKind::RunFailed);
+    let cause = findings.find(|it| it.kind == FindingKind::RunFailed);
     let last_line = |node: Node| {
         let line = crate::client::api::last_line(&directory.node(&node.to_string()).join("log"))?;
         Some(format!("\nnodes/{node}/log ends with: {}", redact(&line)))
@@ -613,7 +618,7 @@ impl StoreFileDefinition {
     fn mention_large_entries(&self, error: SystemError) -> SystemError {
         #[cfg(target_os = "linux")]
         if self.file.confines()
-            && !rashomon_nemesis::hosts::has_namespaces()
+            && !rashomon_nemesis::internal::inject::hosts::loopback::sandbox::has_namespaces()
             && std::error::Error::source(&error).is_none()
             && !error.to_string().contains("confine = false")
             && let Some(cause) = nodes::private_view::describe_large_entries(&self.directory)
@@ -680,7 +685,7 @@ impl StoreFileDefinition {
     ) -> Result<Box<dyn Cluster>, SystemError> {
         let hosts =
             self.file.nodes.iter().map(|at| [Some(at.socket.ip().to_string()), at.name.clone()]);
-        rashomon_nemesis::proxy_variables::add_external_hosts(hosts.flatten().flatten());
+        add_external_hosts(hosts.flatten().flatten());
         let nodes = self.file.nodes.iter().zip(Node::first(plan.nodes));
         let endpoints: Endpoints =
             nodes.map(|(at, node)| Endpoint { node, address: at.socket }).collect();

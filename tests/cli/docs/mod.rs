@@ -12,7 +12,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use rashomon_report::terminal::Look;
+use rashomon_report::internal::document::look::Look;
 
 use crate::support::TestDir;
 

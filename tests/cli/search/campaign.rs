@@ -4,8 +4,10 @@ use std::fs;
 use std::thread;
 use std::time::Duration;
 
-use rashomon_campaign::runner::Stored;
-use rashomon_harness::campaign::{Loaded, Shard};
+use rashomon_campaign::internal::runner::stored::Stored;
+use rashomon_harness::internal::search::campaign::log::Loaded;
+use rashomon_harness::internal::search::campaign::plan::Shard;
+use rashomon_report::internal::campaign::triaged_text;
 use serde_json::Value;
 
 use crate::support::{CommandOutput, TestDir};
@@ -189,7 +191,7 @@ fn a_kind_keeps_its_title_if_its_minimised_run_has_another_symptom() {
     other.cause = "lost-write".into();
     let ending = format!(", minimised to {other}, in ");
     short.other_symptom = Some(other);
-    let text = rashomon_report::campaign::triaged_text(&triaged, "out");
+    let text = triaged_text(&triaged, "out");
     assert!(text.contains(&format!(": {}{ending}", triaged.findings[0].title)), "{text}");
 }
 

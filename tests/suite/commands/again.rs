@@ -149,9 +149,9 @@ http.server.HTTPServer((host, int(port)), Handler).serve_forever()",
 #[cfg(target_os = "linux")]
 #[test]
 fn a_copy_of_a_run_is_repeated_without_its_project_until_a_violation() {
+    use rashomon_harness::internal::run_files::transcript::{Purpose, Sent, Server};
     use rashomon_harness::results::Results;
     use rashomon_harness::run::run_dir::RunDir;
-    use rashomon_harness::system::transcript::{Purpose, Sent, Server};
 
     let Some(project) = TestDir::with(&[Need::Sandbox, Need::Python]) else { return };
     let (python, elsewhere) = (project.python(), project.sibling());

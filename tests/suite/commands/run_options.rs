@@ -9,7 +9,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use rashomon_stores::catalogue::Store;
+use rashomon_stores::internal::catalogue::Store;
+use rashomon_systems::internal::registry::ALL;
 use serde_json::{Value, json};
 
 use crate::support::{CommandOutput, TestDir};
@@ -193,7 +194,7 @@ fn every_option_changes_the_plan_of_a_live_run_or_is_refused() {
 
 /// Returns each value of each setting in the catalogue's entry for `store`, except the defaults.
 fn stores_with_one_setting(store: Store) -> Vec<String> {
-    let entry = rashomon_systems::ALL.iter().find(|entry| entry.name == store.name()).unwrap();
+    let entry = ALL.iter().find(|entry| entry.name == store.name()).unwrap();
     let settings = entry.settings.replace("MIN..MAX", "700ms..900ms").replace("=N", "=2");
     let mut stores = Vec::new();
     for setting in settings.split_terminator(", ") {

@@ -12,11 +12,16 @@
 use std::time::Duration;
 
 use flate2::Crc;
-use rashomon_checker::history::{Event, read_file};
-use rashomon_harness::workload::WorkloadName;
-use rashomon_simulator::environment::supported_kinds;
-use rashomon_simulator::verdict::{without_environment_crashes, write_history};
-use rashomon_simulator::{Choices, RecordOptions, Scenario, Settings, Simulated, Stores};
+use rashomon_checker::internal::history::event::Event;
+use rashomon_checker::internal::history::read::read_file;
+use rashomon_harness::plan::WorkloadName;
+use rashomon_simulator::internal::output::recorded::RecordOptions;
+use rashomon_simulator::internal::scenario::choices::Choices;
+use rashomon_simulator::internal::scenario::environment::kinds::supported_kinds;
+use rashomon_simulator::internal::system::Stores;
+use rashomon_simulator::internal::verdict::write::write_history;
+use rashomon_simulator::internal::world::crashes::without_environment_crashes;
+use rashomon_simulator::{Scenario, Settings, Simulated};
 
 use super::{data, read};
 use crate::support::TestDir;

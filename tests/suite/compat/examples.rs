@@ -1,7 +1,8 @@
 //! The store files among each release's examples still load. `examples/RELEASE` has those that
 //! the release added or changed.
 
-use rashomon_harness::plan::Request;
+use rashomon_harness::internal::plan::request::Request;
+use rashomon_systems::internal::registry;
 
 use super::{assert_no_failures, data, files_below};
 
@@ -14,7 +15,7 @@ fn released_store_files_can_be_planned() {
         files.retain(|path| !path.ends_with("vault/store.toml"));
     }
     let plan = |path: &str| -> Result<(), Box<dyn std::error::Error>> {
-        Request::default().plan(&*rashomon_systems::find(path)?)?;
+        Request::default().plan(&*registry::find(path)?)?;
         Ok(())
     };
     let paths = files.iter().map(|path| path.to_str().expect("a UTF-8 path"));

@@ -3,7 +3,8 @@
 //! To add a dimension, add a line to [`dimensions`]. A switch reaches the reference store by
 //! itself; read any other value with `cell.get(NAME)` in `store.rs` or `commands.rs`.
 
-use rashomon_harness::workload;
+use rashomon_harness::internal::workload;
+use rashomon_harness::plan::WorkloadName;
 
 use super::faults;
 
@@ -61,7 +62,7 @@ pub(super) fn dimensions() -> Vec<Dimension> {
         dimension("driver", "clients command template history"),
         of_suite("runner", RUNNERS),
         of_suite("habit", HABITS),
-        dimension("workload", &workload::WorkloadName::names().join(" ")),
+        dimension("workload", &WorkloadName::names().join(" ")),
         Dimension { name: "fault", values, families, is_switch: false, scope: "" },
         dimension("roam", "no yes"),
         // Root gets real volumes, and an ordinary user the simulated power loss.

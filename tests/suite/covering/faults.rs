@@ -1,7 +1,9 @@
 //! The values of the dimension `fault`: every kind that `--nemesis` accepts and every verb of a
 //! schedule, both taken from the nemesis, and the steps that a store file adds.
 
-use rashomon_nemesis::{Fault, FaultKind, ParseError};
+use rashomon_nemesis::FaultKind;
+use rashomon_nemesis::internal::language::fault::Fault;
+use rashomon_nemesis::internal::language::syntax::ParseError;
 
 /// One way to request faults.
 pub(super) struct FaultChoice {

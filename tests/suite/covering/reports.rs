@@ -5,7 +5,7 @@ use std::io::Write;
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use rashomon_harness::workload::WorkloadName;
+use rashomon_harness::plan::WorkloadName;
 use serde_json::{Value, json};
 
 use super::array::Cell;

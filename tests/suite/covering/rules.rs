@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use rashomon_nemesis::verbs;
+use rashomon_nemesis::internal::language::verbs;
 use serde_json::Value;
 
 use super::array::Cell;

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use rashomon_harness::system::redaction;
+use rashomon_harness::internal::run_files::redaction;
 
 use super::commands::Execution;
 use super::store::Programs;

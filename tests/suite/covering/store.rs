@@ -8,7 +8,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 
-use rashomon_harness::workload::{self, WorkloadName};
+use rashomon_harness::internal::workload;
+use rashomon_harness::plan::WorkloadName;
 
 use super::array::Cell;
 use super::secrets;

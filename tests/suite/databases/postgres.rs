@@ -1,6 +1,8 @@
 //! Tests that each PostgreSQL isolation level meets its guarantees, and allows anomalies that the
 //! next stronger level forbids.
 
+use rashomon_systems::internal::registry;
+
 use crate::databases::variations::assert_extremes_are_valid;
 use crate::support::{TestDir, violations_in};
 
@@ -90,7 +92,7 @@ pub(crate) fn assert_statements_work(store: &str, workload: &str, schedule: &str
         "cannot execute",
         "doesn't exist",
     ];
-    let mut actions = rashomon_systems::find(store).unwrap().admin_actions();
+    let mut actions = registry::find(store).unwrap().admin_actions();
     // A race sometimes stalls a Galera node (docs/databases/galera.md).
     actions.retain(|it| it != "race" || !store.starts_with("galera"));
     let step = |(index, action)| format!("at {}ms admin {action} on n1", 100 + 150 * index);
@@ -110,7 +112,7 @@ pub(crate) fn assert_statements_work(store: &str, workload: &str, schedule: &str
 
 /// Returns lists of settings that together contain every variant of the schema of `store`.
 pub(crate) fn schemas(store: &str) -> Vec<String> {
-    let mut variations = rashomon_systems::find(store).unwrap().variations();
+    let mut variations = registry::find(store).unwrap().variations();
     variations.retain(|it| {
         ["index", "key", "table", "trigger", "column", "storage"].contains(&it.name())
     });

@@ -97,7 +97,7 @@ fn are_current() {
 #[cfg(feature = "schema")]
 fn are_current() {
     let directory = repository("docs/schemas");
-    let schemas = rashomon::schema::all();
+    let schemas = rashomon::internal::schema::all();
     for (name, schema) in &schemas {
         let (path, expected) = (directory.join(format!("{name}.json")), format!("{schema:#}\n"));
         if std::env::var_os("RASHOMON_UPDATE_DOCS").is_some() {

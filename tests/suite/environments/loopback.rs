@@ -5,7 +5,7 @@ use std::net::{TcpListener, UdpSocket};
 use std::os::unix::net::UnixListener;
 use std::time::{Duration, Instant};
 
-use rashomon_nemesis::hosts::Protection;
+use rashomon_nemesis::internal::inject::hosts::loopback::protection::Protection;
 use serde_json::Value as Json;
 
 use super::{command, directory, run};

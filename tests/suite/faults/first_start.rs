@@ -5,6 +5,8 @@ use std::fs;
 use std::os::unix::process::ExitStatusExt;
 use std::process::{Command, Stdio};
 
+use rashomon_systems::internal::registry;
+
 use super::power_loss::{Disk, assert_outcome, run};
 use crate::support::{Need, TestDir};
 
@@ -66,7 +68,7 @@ fn only_a_server_that_starts_alone_must_resume_its_first_start() {
         ("nodes = ['127.0.0.1:7001']", false),
     ] {
         let path = dir.write("store.toml", format!("client = './client'\n{keys}"));
-        let store = rashomon_systems::find(path.to_str().expect("a UTF-8 path")).expect(keys);
+        let store = registry::find(path.to_str().expect("a UTF-8 path")).expect(keys);
         assert_eq!(store.resumes_first_start(), expected, "{keys}");
     }
 }

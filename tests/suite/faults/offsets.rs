@@ -4,9 +4,9 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
-use rashomon_checker::history::read_file;
-use rashomon_harness::run::fault_log::faults;
-use rashomon_nemesis::{CrashPoint, SeenPoint};
+use rashomon_checker::internal::history::read::read_file;
+use rashomon_harness::internal::run::fault_log::faults;
+use rashomon_nemesis::internal::language::fault::crash_point::{CrashPoint, SeenPoint};
 
 use crate::support::{CommandOutput, Need, TestDir};
 

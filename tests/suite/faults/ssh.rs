@@ -5,7 +5,7 @@
 use std::fs;
 use std::path::Path;
 
-use rashomon_nemesis::hosts::privileged_sandbox;
+use rashomon_nemesis::internal::inject::hosts::sandbox::privileged_sandbox;
 
 use crate::support::{Need, TestDir};
 

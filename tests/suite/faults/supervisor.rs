@@ -1,9 +1,9 @@
 //! Tests that the supervisor suspends unmodified binaries at disk system calls, functions and log
 //! lines.
 
-use rashomon_checker::history::read_file;
-use rashomon_harness::run::hits_in;
-use rashomon_nemesis::SeenPoint;
+use rashomon_checker::internal::history::read::read_file;
+use rashomon_harness::internal::run::crash_points::hits_in;
+use rashomon_nemesis::internal::language::fault::crash_point::SeenPoint;
 
 use crate::support::{CommandOutput, TestDir};
 

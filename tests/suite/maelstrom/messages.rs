@@ -7,7 +7,7 @@ use std::net::TcpStream;
 use std::os::unix::fs::PermissionsExt;
 use std::process::{Command, Stdio};
 
-use rashomon_harness::run::messages::{Event, Writer, read};
+use rashomon_harness::internal::run_files::messages::{Event, Writer, read};
 use rashomon_harness::run::run_dir::RunDir;
 use serde_json::Value;
 

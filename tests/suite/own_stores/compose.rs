@@ -3,6 +3,8 @@
 use std::fs;
 use std::process::Command;
 
+use rashomon_harness::internal::search::campaign::log::Loaded;
+
 use crate::support::{CommandOutput, Need, TestDir};
 
 /// Builds the OCI layout `image`, with a shell and a few tools of this machine.
@@ -191,7 +193,7 @@ fn a_shard_stores_the_plan_that_releases_store() {
     dir.write("compose.yaml", ["services:\n", DB, CACHE].concat());
     let words = "campaign --store compose.yaml --seeds 1..1 --time-limit 2s --shard 2/2 --out out";
     let run = run(&dir, words, &KILL_DB);
-    let stored = rashomon_harness::campaign::Loaded::plan_in(&dir.path().join("out"));
+    let stored = Loaded::plan_in(&dir.path().join("out"));
     let stored = stored.unwrap_or_else(|error| panic!("{error}: {}", run.full_output()));
     let command = &stored.parts[0].command;
     assert!(command.contains("at 1s kill n1"), "{command}");

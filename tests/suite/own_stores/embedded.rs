@@ -8,18 +8,18 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
+use rashomon_checker::VerdictKind;
 use rashomon_checker::history::Value;
-use rashomon_harness::judge::judge;
+use rashomon_harness::embedded::{Attempt, Embedded, InProcess, Setup, StartError};
+use rashomon_harness::internal::judge::check::judge;
+use rashomon_harness::internal::live_run::live::run_to_end;
 use rashomon_harness::operation::Operation;
 use rashomon_harness::plan::Plan;
-use rashomon_harness::results::{Results, VerdictKind};
-use rashomon_harness::retry::Attempt;
+use rashomon_harness::results::Results;
 use rashomon_harness::run::Runner;
-use rashomon_harness::run::live::run_to_end;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{Applied, Cluster, Ended, System};
 use rashomon_nemesis::{Action, FaultPlan, Node, NodeFault, Part};
-use rashomon_systems::embedded::{Embedded, InProcess, Setup, StartError};
 use tokio::sync::oneshot;
 
 use crate::support::TestDir;

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use rashomon::Test;
 use rashomon::prelude::*;
+use rashomon_systems::internal::registry;
 use serde_json::Value as Json;
 use tokio::time::Instant;
 
@@ -275,7 +276,7 @@ fn every_way_to_state_the_clocks_of_a_store_file_reaches_its_plan() {
     let claims = |lines: &str, settings: &str| {
         let file = dir
             .write("store.toml", format!("nodes = [\"127.0.0.1:1\"]\nclient = \"true\"\n{lines}"));
-        let system = rashomon_systems::find(&format!("{}{settings}", file.display()))
+        let system = registry::find(&format!("{}{settings}", file.display()))
             .map_err(|error| error.to_string())?;
         let clocks = system.profile(1).unwrap().guarantees.clocks;
         Ok::<_, String>((!system.properties().has_unstated_clocks).then_some(clocks.to_string()))
@@ -309,7 +310,10 @@ fn the_setting_states_the_clocks_of_a_compose_file_unless_that_uses_it_as_a_vari
     let has_stated_clocks = |command: &str, clocks: &str| {
         let service = format!("services:\n  node:\n    image: store\n    command: {command}\n");
         let file = dir.write("compose.yaml", service);
-        let store = rashomon_systems::find(&format!("{}:port=80,clocks={clocks}", file.display()));
+        let store = rashomon_systems::internal::registry::find(&format!(
+            "{}:port=80,clocks={clocks}",
+            file.display()
+        ));
         !store.unwrap().properties().has_unstated_clocks
     };
     assert!(has_stated_clocks("serve", "hybrid"));

@@ -7,11 +7,13 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::SystemTime;
 
-use rashomon_harness::run::inputs::{
-    RestoreOptions, Restored, needed_binaries, restore, restore_with, save, save_and_warn,
+use rashomon_harness::internal::run_files::inputs::restoring::{
+    RestoreOptions, restore, restore_with,
 };
+use rashomon_harness::internal::run_files::inputs::saving::{save, save_and_warn};
+use rashomon_harness::internal::run_files::inputs::{Restored, needed_binaries};
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_systems::find;
+use rashomon_systems::internal::registry::find;
 
 use crate::support::TestDir;
 

@@ -3,7 +3,7 @@
 
 use std::net::TcpListener;
 
-use rashomon_harness::guarantees::Status;
+use rashomon_checker::internal::verdict::guarantees::Status;
 use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
 

@@ -9,17 +9,22 @@ mod summary_page;
 
 use std::path::PathBuf;
 
-use rashomon_checker::Verdict;
-use rashomon_checker::history::{History, read_file};
-use rashomon_checker::model::Model;
-use rashomon_harness::cause::{Cause, Statement};
-use rashomon_harness::guarantees::Guarantees;
+use rashomon_checker::internal::history::read::read_file;
+use rashomon_checker::internal::linearizability;
+use rashomon_checker::internal::linearizability::verdict::Verdict;
+use rashomon_checker::internal::model::built_in::Model;
+use rashomon_checker::internal::verdict::counterexample::Counterexample as Finding;
+use rashomon_checker::verdict::Guarantees;
+use rashomon_checker::{History, VerdictKind};
+use rashomon_harness::internal::judge::cause::{Cause, Statement};
+use rashomon_harness::internal::results::statistics::Coverage;
+use rashomon_harness::internal::run::fault_log::{FaultSpan, LeaderChange};
+use rashomon_harness::internal::run::recovery::Recovery;
 use rashomon_harness::plan::Plan;
-use rashomon_harness::results::{Coverage, Finding, Results, VerdictKind};
-use rashomon_harness::run::Recovery;
-use rashomon_harness::run::fault_log::{FaultSpan, LeaderChange};
+use rashomon_harness::results::Results;
 use rashomon_nemesis::FaultPlan;
-use rashomon_report::html;
+use rashomon_report::internal::html;
+use rashomon_report::internal::html::timeline::operations::Operations;
 
 use crate::support::TestDir;
 use crate::support::browser::{Browser, is_in_viewport, start_browser};
@@ -45,7 +50,7 @@ fn report_of_stale_read(dir: &TestDir, text: &str) -> PathBuf {
     let recording = read_file(&dir.write("history.jsonl", lines)).expect("a well-formed history");
     let history = History::from_events(&recording.events).expect("a well-formed history");
     let model: Model = "register".parse().expect("a known model");
-    let verdict = rashomon_checker::check(&history, &model, &Default::default());
+    let verdict = linearizability::check(&history, &model, &Default::default());
     let Ok(Verdict::Invalid(explanation)) = verdict else { panic!("{verdict:?}") };
     let steps = "seed 1
 at 1s cut leader | rest
@@ -115,7 +120,7 @@ at 1s cut leader | rest
         run: dir.path().to_owned(),
         plan,
     };
-    let operations = html::Operations::of(&history, results.finding.as_ref());
+    let operations = Operations::of(&history, results.finding.as_ref());
     dir.write("report.html", html::render(&results, &operations))
 }
 

@@ -5,20 +5,25 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use rashomon_checker::history::{Event, Value};
-use rashomon_harness::comparison::Comparison;
-use rashomon_harness::comparison::anomalies::AnomalyKind;
-use rashomon_harness::comparison::plan::{Mode, SharedPlan};
-use rashomon_harness::comparison::summary::{Candidate, MeasuredRun, StoreSummary};
-use rashomon_harness::comparison::visibility::{Delay, Visibility};
-use rashomon_harness::judge::{Scope, judge_events};
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::history::event::Event;
+use rashomon_harness::internal::judge::check::{Scope, judge_events};
+use rashomon_harness::internal::run::clients::Worker;
+use rashomon_harness::internal::run::effects::{Effect, Input, Query};
+use rashomon_harness::internal::run::entry::Entry;
+use rashomon_harness::internal::run::machine::Run;
+use rashomon_harness::internal::run::recovery::Recovery;
+use rashomon_harness::internal::search::comparison::Comparison;
+use rashomon_harness::internal::search::comparison::anomalies::kind::AnomalyKind;
+use rashomon_harness::internal::search::comparison::measured_run::MeasuredRun;
+use rashomon_harness::internal::search::comparison::plan::{Mode, SharedPlan};
+use rashomon_harness::internal::search::comparison::summary::{Candidate, StoreSummary};
+use rashomon_harness::internal::search::comparison::visibility::{Delay, Visibility};
 use rashomon_harness::operation::{Answer, Operation, Outcome};
 use rashomon_harness::plan::Plan;
-use rashomon_harness::run::recorder::Entry;
-use rashomon_harness::run::{Effect, Input, Query, Recovery, Run, Worker};
 use rashomon_harness::system::{Applied, Ended, Profile};
 use rashomon_nemesis::{Action, FaultKind, FaultKinds, Node};
-use rashomon_report::comparison::print;
+use rashomon_report::internal::comparison::print;
 
 const NODES: u16 = 3;
 const RATES: [f64; 2] = [50.0, 500.0];

@@ -5,12 +5,14 @@ use std::cell::Cell;
 use std::fs;
 use std::time::Duration;
 
-use rashomon::zoo;
-use rashomon_simulator::campaign::simulate;
-use rashomon_simulator::shorten::shorten;
-use rashomon_simulator::verdict::{run_scenario, run_seed};
-use rashomon_simulator::{RecordOptions, Settings, Stores};
-use rashomon_stores::catalogue::Store;
+use rashomon::internal::zoo;
+use rashomon_simulator::Settings;
+use rashomon_simulator::internal::output::recorded::RecordOptions;
+use rashomon_simulator::internal::search::campaign::simulate;
+use rashomon_simulator::internal::search::shorten::shorten;
+use rashomon_simulator::internal::system::Stores;
+use rashomon_simulator::internal::verdict::check::{run_scenario, run_seed};
+use rashomon_stores::internal::catalogue::Store;
 use serde_json::Value;
 
 use crate::support::TestDir;

@@ -2,8 +2,9 @@
 
 use std::fs;
 
-use rashomon_harness::results::{CAVEAT_PREFIX, Results};
-use rashomon_harness::triage::Evidence;
+use rashomon_harness::internal::facts::notes::CAVEAT_PREFIX;
+use rashomon_harness::internal::search::triage::evidence::Evidence;
+use rashomon_harness::results::Results;
 use serde_json::Value;
 
 use crate::support::{CommandOutput, TestDir};

@@ -4,12 +4,14 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::time::Duration;
 
-use rashomon_harness::facts::NoteKind;
-use rashomon_harness::run::fault_log::{FaultSpan, Injected};
-use rashomon_harness::workload::WorkloadName;
+use rashomon_harness::internal::facts::notes::NoteKind;
+use rashomon_harness::internal::run::fault_log::{FaultSpan, Injected};
+use rashomon_harness::plan::WorkloadName;
 use rashomon_nemesis::Action;
-use rashomon_simulator::verdict::run_seed;
-use rashomon_simulator::{RecordOptions, Settings, Simulated, Stores};
+use rashomon_simulator::internal::output::recorded::RecordOptions;
+use rashomon_simulator::internal::system::Stores;
+use rashomon_simulator::internal::verdict::check::run_seed;
+use rashomon_simulator::{Settings, Simulated};
 
 use crate::support::TestDir;
 

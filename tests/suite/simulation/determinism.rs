@@ -10,9 +10,11 @@ use std::time::Duration;
 
 use rashomon_harness::system::Profile;
 use rashomon_simulator::explore::{ExploreOptions, explore_system};
-use rashomon_simulator::system::SimError;
-use rashomon_simulator::verdict::write_history;
-use rashomon_simulator::{RecordOptions, Recorded, Scenario, Settings, Simulated, Stores};
+use rashomon_simulator::internal::output::recorded::{RecordOptions, Recorded};
+use rashomon_simulator::internal::scenario::choices::Choices;
+use rashomon_simulator::internal::system::{SimError, Stores};
+use rashomon_simulator::internal::verdict::write::write_history;
+use rashomon_simulator::{Scenario, Settings, Simulated};
 
 use crate::support::{TestDir, seeds};
 
@@ -49,7 +51,7 @@ fn run_in_process(jobs: usize) -> Traces {
         nemesis: "all".parse().expect("valid fault kinds"),
         schedule: None,
         swarm: false,
-        choices: rashomon_simulator::Choices::new("raft", None, Some(4), Some(40.0)),
+        choices: Choices::new("raft", None, Some(4), Some(40.0)),
         nodes: 5,
         concurrency: 4,
         rate: 40.0,

@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use rashomon_harness::system::Profile;
-use rashomon_simulator::system::SimError;
-use rashomon_simulator::verdict::run_system_seed;
-use rashomon_simulator::{RecordOptions, Recorded, Scenario, Settings, Simulated, Stores};
+use rashomon_simulator::internal::output::recorded::{RecordOptions, Recorded};
+use rashomon_simulator::internal::system::{SimError, Stores};
+use rashomon_simulator::internal::verdict::check::run_system_seed;
+use rashomon_simulator::{Scenario, Settings, Simulated};
 
 use crate::support::TestDir;
 

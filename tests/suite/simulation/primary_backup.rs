@@ -1,6 +1,7 @@
 //! Tests the primary-backup example, a user-defined store, in the simulator.
 
-use rashomon_simulator::shrink::{Size, Symptom};
+use rashomon_simulator::internal::search::shrink::Symptom;
+use rashomon_simulator::shrink::Size;
 
 #[path = "../../../examples/primary_backup.rs"]
 #[allow(dead_code, reason = "tests/own_core.rs uses the rest")]

@@ -1,7 +1,7 @@
 //! Tests the tokens example: every snapshot conserves the tokens, and planted snapshot bugs are
 //! detected.
 
-use rashomon_stores::observe::mutants::Bug;
+use rashomon_stores::internal::observe::mutants::Bug;
 
 use crate::support::seeds;
 

@@ -10,15 +10,18 @@ use std::time::Duration;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use rashomon::zoo;
+use rashomon::internal::zoo;
 use rashomon_checker::history::Share;
-use rashomon_checker::verdict::{Finding, FindingKind};
-use rashomon_checker::{Report, Spec, VerdictKind};
-use rashomon_harness::plan::Claims;
-use rashomon_harness::run::fault_log;
+use rashomon_checker::internal::history::read::read_file;
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
+use rashomon_checker::verdict::Report;
+use rashomon_checker::{Spec, VerdictKind};
+use rashomon_harness::internal::plan::file::Claims;
+use rashomon_harness::internal::run::fault_log;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_simulator::RecordOptions;
-use rashomon_simulator::verdict::{run_seed, write_history};
+use rashomon_simulator::internal::output::recorded::RecordOptions;
+use rashomon_simulator::internal::verdict::check::run_seed;
+use rashomon_simulator::internal::verdict::write::write_history;
 use serde_json::{Value, json};
 
 use super::mock::{Behaviour, Faults, Mock};
@@ -223,7 +226,7 @@ fn a_run_interrupted_at_any_point_gives_no_false_violation() {
         let run = dir.rashomon(&words(&format!("{command} --time-limit 2s --rate 60 --out runs")));
         assert_eq!(run.code(), Some(0), "{}", run.full_output());
         let history = dir.latest_run().join("history.jsonl");
-        let events = rashomon_checker::history::read_file(&history).unwrap().events;
+        let events = read_file(&history).unwrap().events;
         for _ in 0..if IS_QUICK { 2 } else { 10 } {
             // Start the final reads while the replicas still differ.
             let mut prefix = events[..rng.random_range(20..events.len())].to_vec();

@@ -3,16 +3,21 @@
 
 use std::time::Duration;
 
-use rashomon::zoo;
-use rashomon_checker::verdict::stream::{ByKey, Growing, StreamResult, Tail};
-use rashomon_harness::guarantees::Row;
-use rashomon_harness::judge::{Digest, Scope};
-use rashomon_harness::results::{Results, VerdictKind};
+use rashomon::internal::zoo;
+use rashomon_checker::VerdictKind;
+use rashomon_checker::internal::verdict::guarantees::Row;
+use rashomon_checker::internal::verdict::stream::by_key::ByKey;
+use rashomon_checker::internal::verdict::stream::growing::{Growing, StreamResult};
+use rashomon_checker::internal::verdict::stream::tail::Tail;
+use rashomon_harness::internal::judge::check::Scope;
+use rashomon_harness::internal::judge::long_runs::Digest;
+use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_simulator::system::StoresWithoutInvariants;
-use rashomon_simulator::verdict::run_system_seed;
-use rashomon_simulator::{RecordOptions, Settings, Simulated};
-use rashomon_stores::catalogue::Store;
+use rashomon_simulator::internal::output::recorded::RecordOptions;
+use rashomon_simulator::internal::system::StoresWithoutInvariants;
+use rashomon_simulator::internal::verdict::check::run_system_seed;
+use rashomon_simulator::{Settings, Simulated};
+use rashomon_stores::internal::catalogue::Store;
 
 use super::{IS_QUICK, shuffled_mutants};
 

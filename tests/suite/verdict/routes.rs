@@ -10,12 +10,13 @@ use std::thread;
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use rashomon_checker::history::{Event, EventType, Process, read_file};
-use rashomon_checker::verdict::{Finding, FindingKind};
-use rashomon_harness::plan::Claims;
-use rashomon_harness::run::fault_log;
-use rashomon_harness::workload::WorkloadName;
-use rashomon_simulator::verdict::write_history;
+use rashomon_checker::internal::history::event::{Event, EventType, Process};
+use rashomon_checker::internal::history::read::read_file;
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
+use rashomon_harness::internal::plan::file::Claims;
+use rashomon_harness::internal::run::fault_log;
+use rashomon_harness::plan::WorkloadName;
+use rashomon_simulator::internal::verdict::write::write_history;
 use rayon::prelude::*;
 use serde_json::{Value, json};
 

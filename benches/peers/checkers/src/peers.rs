@@ -9,10 +9,14 @@ use std::fmt::Debug;
 use std::hash::Hash;
 use std::marker::PhantomData;
 
-use rashomon_checker::History;
-use rashomon_checker::history::Value;
 use stateright::semantics::{ConsistencyTester, LinearizabilityTester, SequentialSpec};
 use todc_utils::{Action, WGLChecker};
+use rashomon_checker::internal::history::operation;
+use rashomon_checker::History;
+use rashomon_checker::history::Value;
+
+use Operation::{Cas, Put, Read, Take, Write};
+
 
 /// An operation with its result.
 #[derive(Clone, Copy, Debug)]
@@ -24,7 +28,6 @@ pub(crate) enum Operation {
     Take(Option<i64>),
 }
 
-use Operation::{Cas, Put, Read, Take, Write};
 
 /// Sequential specification of a shared object.
 pub(crate) trait Object:
@@ -89,7 +92,7 @@ impl Object for Stack {
 }
 
 /// Converts an operation from Rashomon's history. The workloads contain only ok operations.
-fn convert_operation(recorded: rashomon_checker::history::Operation<'_>) -> Operation {
+fn convert_operation(recorded: operation::Operation<'_>) -> Operation {
     let (input, output) = (recorded.input(), recorded.output());
     let int = |value: &Value| value.as_int().expect("values are integers");
     match recorded.f() {

@@ -18,13 +18,16 @@ use std::time::Duration;
 
 use clap::Parser;
 use cpu_time::ProcessTime;
-use models::{Kv, Object, PorcupineModel, Queue, RashomonModel, Register, Stream};
-use rashomon_checker::linearizability::Limit;
-use rashomon_checker::{Options, Recorder, SequentialModel, Verdict};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use wait_timeout::ChildExt;
+use rashomon_checker::verdict::Limit;
+use rashomon_checker::{Options, Recorder, SequentialModel};
+use rashomon_checker::internal::linearizability::verdict::Verdict;
+
+use models::{Kv, Object, PorcupineModel, Queue, RashomonModel, Register, Stream};
 use workload::{Record, Violations, Workload};
+
 
 /// Compare checkers on user-defined models and print a table
 #[derive(Debug, Parser)]

@@ -3,11 +3,14 @@
 use std::error::Error;
 use std::time::Duration;
 
-use rashomon_simulator::{RecordOptions, Scenario, Settings, Simulated, Subject};
-use rashomon_stores::invariants::RaftInvariants;
-use rashomon_stores::raft::{Options, Raft};
+use rashomon_simulator::internal::output::recorded::RecordOptions;
+use rashomon_simulator::{Scenario, Settings, Simulated, Subject};
+use rashomon_stores::internal::invariants::RaftInvariants;
+use rashomon_stores::internal::raft::{Options, Raft};
 
 use crate::{HEARTBEAT, NODES};
+
+
 
 struct RaftHeartbeatSubject;
 

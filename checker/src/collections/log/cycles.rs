@@ -14,7 +14,7 @@ use rustc_hash::FxBuildHasher;
 use super::super::{PropertyTally, describe_operation};
 use super::grouping::ReadRecord;
 use super::{Counterexample, LogIndex};
-use crate::history::OpId;
+use crate::history::operation::OpId;
 
 /// An edge from the sender of each message to each transaction that polled it.
 #[derive(Default)]

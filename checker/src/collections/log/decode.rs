@@ -1,7 +1,8 @@
 //! Decodes the values of log operations: transaction steps, acknowledgements, records and keys.
 
 use super::super::{CollectionError, invalid_operation};
-use crate::history::{Operation, Value};
+use crate::history::operation::Operation;
+use crate::history::value::Value;
 
 /// One step of a transaction in Jepsen's notation.
 #[derive(Clone, Copy, Debug)]

@@ -7,7 +7,8 @@ use rustc_hash::{FxBuildHasher, FxHashMap};
 use super::super::{CollectionError, invalid_operation, succeeded};
 use super::decode::{self, TransactionStep};
 use super::{POLL_FUNCTIONS, SEND_FUNCTIONS};
-use crate::history::{History, OpId, Operation, Outcome, Value};
+use crate::history::operation::{History, OpId, Operation, Outcome};
+use crate::history::value::Value;
 
 /// A send that was acknowledged or is indeterminate.
 #[derive(Clone, Debug)]

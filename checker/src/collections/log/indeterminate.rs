@@ -3,7 +3,7 @@
 //! A history has no result for such a poll. Its client may nevertheless have received records and
 //! committed their offsets, so the next consumer may legitimately start after those records.
 
-use crate::history::Operation;
+use crate::history::operation::Operation;
 
 /// A set of indeterminate or unfinished polls.
 pub(super) struct IndeterminatePolls {

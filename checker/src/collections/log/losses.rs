@@ -12,7 +12,8 @@ use rustc_hash::FxHashSet;
 
 use super::grouping::{ReadRecord, SentMessage, StartPosition};
 use super::{Counterexample, LogIndex, describe_operation_pair};
-use crate::history::{Operation, Outcome, Value};
+use crate::history::operation::{Operation, Outcome};
+use crate::history::value::Value;
 
 /// The delivery status of a sent message.
 pub(super) enum DeliveryStatus {

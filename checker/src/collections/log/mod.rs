@@ -44,8 +44,9 @@ mod losses;
 use rustc_hash::FxHashMap;
 
 use super::{CollectionError, Property, PropertyTally, describe_operation, succeeded};
-use crate::engines::Budget;
-use crate::history::{History, OpId, Operation, Value};
+use crate::history::operation::{History, OpId, Operation};
+use crate::history::value::Value;
+use crate::model::budget::Budget;
 use cycles::Dependencies;
 use grouping::{Log, LogsByName, ReadRecord, ReadSequence, SentMessage, StartPosition};
 use indeterminate::IndeterminatePolls;

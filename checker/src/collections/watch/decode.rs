@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use super::{CompletedWatch, EventDetails, WatchResponse};
 use crate::collections::{CollectionError, invalid_operation};
-use crate::history::{Operation, Value};
+use crate::history::operation::Operation;
+use crate::history::value::Value;
 use crate::model::etcd::VersionedValue;
 
 /// The fields allowed in a watch request, separated by spaces. The checker uses the first four; the

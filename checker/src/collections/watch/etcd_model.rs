@@ -12,10 +12,11 @@ use super::{ChangeId, CompletedWatch, describe_change, is_put};
 use crate::collections::{CollectionError, Property, describe_operation, succeeded};
 use crate::common::bisect::{Probe, first_failure};
 use crate::common::text::one_line;
-use crate::consistency::{GuaranteeResult, Violation};
-use crate::engines::Budget;
-use crate::engines::etcd::{EtcdRun, Observations, ObservedChange, Replay, Revision};
-use crate::history::{History, Outcome};
+use crate::consistency::result::{GuaranteeResult, Violation};
+use crate::engines::etcd::run::{EtcdRun, Replay};
+use crate::engines::etcd::{Observations, ObservedChange, Revision};
+use crate::history::operation::{History, Outcome};
+use crate::model::budget::Budget;
 use crate::model::etcd::VersionedValue;
 
 /// The properties that depend on the model, in the order in which they are added.

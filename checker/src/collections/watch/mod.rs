@@ -51,8 +51,9 @@ use super::{
     CollectionError, Property, PropertyTally, describe_operation, invalid_operation, succeeded,
 };
 use crate::common::text::one_line;
-use crate::engines::Budget;
-use crate::history::{History, Operation, Value};
+use crate::history::operation::{History, Operation};
+use crate::history::value::Value;
+use crate::model::budget::Budget;
 use crate::model::etcd::VersionedValue;
 
 /// A change to a key in the store, identified by (revision, key).

@@ -8,7 +8,7 @@ use rustc_hash::FxHashMap;
 use super::{ChangeId, CompletedWatch, EventDetails, KnownChanges};
 use crate::collections::{PropertyTally, describe_operation};
 use crate::common::text::one_line;
-use crate::history::Value;
+use crate::history::value::Value;
 
 /// The value of each known change, by key and revision.
 type ChangesByKey<'a> = BTreeMap<(&'a str, i64), &'a Value>;

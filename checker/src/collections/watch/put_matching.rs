@@ -10,7 +10,8 @@ use rustc_hash::FxHashMap;
 use super::decode::key_text;
 use super::{ChangeId, CompletedWatch};
 use crate::collections::{PropertyTally, describe_operation};
-use crate::history::{Operation, Outcome, Value};
+use crate::history::operation::{Operation, Outcome};
+use crate::history::value::Value;
 
 /// The puts of one value to one key.
 #[derive(Default)]

@@ -19,18 +19,16 @@ use std::collections::BinaryHeap;
 
 use serde::Serialize;
 
-use super::super::Options;
 use super::super::objects::ObjectsByKey;
 use super::super::staleness::FenwickTree;
 use super::linearizable::{NEVER_COMPLETES, TimedOperation, is_linearizable, operations_by_key};
 use super::reads_from::{Access, AmbiguousReads, OperationNode, ReadSource, ReadsFromHistory};
-use crate::engines::Budget;
-use crate::history::{History, NEVER};
-use crate::linearizability::Limit;
+use crate::consistency::options::Options;
+use crate::history::operation::{History, NEVER};
+use crate::model::budget::{Budget, Limit};
 
 /// The distance of a history from atomicity (linearizability).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[doc(hidden)]
 pub struct Atomicity {
     /// The smallest k for which all registers are k-atomic.
     pub k: Bounds<u32>,
@@ -43,7 +41,6 @@ pub struct Atomicity {
 /// Lower and upper bounds on a number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[doc(hidden)]
 pub struct Bounds<T> {
     /// The proven lower bound.
     pub at_least: T,

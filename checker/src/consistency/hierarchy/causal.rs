@@ -15,8 +15,7 @@ use super::clocks::{self, VectorClocks};
 use super::constraint_graph::{ConstraintGraph, InferredEdge};
 use super::reads_from::ReadsFromHistory;
 use super::{Anomaly, CheckResult, Counterexample, stale_reads};
-use crate::engines::Budget;
-use crate::linearizability::Resource;
+use crate::model::budget::{Budget, Resource};
 
 /// The causal order of a history's reads and writes, and the result of checking causal consistency.
 #[derive(Debug)]

@@ -11,8 +11,7 @@ use std::ops::Range;
 
 use super::constraint_graph::InferredEdge;
 use super::reads_from::ReadsFromHistory;
-use crate::engines::Budget;
-use crate::linearizability::Resource;
+use crate::model::budget::{Budget, Resource};
 
 /// Number of sessions whose vector clock entries are computed at a time, which bounds memory use.
 const SESSIONS_PER_BATCH: usize = 32;

@@ -1,9 +1,10 @@
 //! Describes operations and cycles for violation messages.
 
-use super::super::Edge;
 use super::super::objects::{Object, ObjectsByKey};
-use super::{Anomaly, Reason};
-use crate::history::{OpId, Operation};
+use super::Anomaly;
+use super::constraint_graph::Reason;
+use crate::consistency::result::Edge;
+use crate::history::operation::{OpId, Operation};
 
 /// Maximum number of steps of a cycle or path to print.
 const MAX_STEPS_SHOWN: usize = 8;

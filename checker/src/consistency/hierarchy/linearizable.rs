@@ -6,10 +6,13 @@
 //! it.
 
 use super::reads_from::{Access, ReadSource, ReadsFromHistory};
-use crate::engines::zones::decide_register;
-use crate::engines::{Budget, Outcome, Problem};
-use crate::history::{NEVER, ValueId};
-use crate::model::{Call, CasRegister, RegisterOperation};
+use crate::engines::zones::register::decide as decide_register;
+use crate::history::operation::{NEVER, OpId};
+use crate::history::value::intern::ValueId;
+use crate::model::Call;
+use crate::model::budget::Budget;
+use crate::model::objects::cas_register::{CasRegister, RegisterOperation};
+use crate::model::problem::{Outcome, Problem};
 
 /// An operation on one key, with its invocation and completion times.
 #[derive(Clone, Copy, Debug)]
@@ -77,7 +80,7 @@ pub(super) fn is_linearizable(intervals: &[TimedOperation], budget: &Budget) -> 
         if !is_end {
             positions[position] = calls.len();
             let TimedOperation { operation, node, .. } = intervals[position];
-            calls.push(Call { id: crate::history::OpId(node), operation, call: rank, ret: NEVER });
+            calls.push(Call { id: OpId(node), operation, call: rank, ret: NEVER });
         } else {
             let call: &mut Call<RegisterOperation> = &mut calls[positions[position]];
             call.ret = rank;

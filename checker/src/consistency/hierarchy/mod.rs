@@ -29,11 +29,11 @@ pub mod atomicity;
 mod causal;
 mod clocks;
 mod coherence;
-mod constraint_graph;
+pub mod constraint_graph;
 mod describe;
 mod linearizable;
 mod reads_from;
-pub(super) mod regular;
+pub(crate) mod regular;
 mod sequential_inference;
 mod session_views;
 mod stale_reads;
@@ -44,17 +44,17 @@ use rustc_hash::FxHashSet;
 use serde::{Deserialize, Serialize};
 
 use super::objects::{Object, ObjectsByKey};
-use super::orders::{self, RealTime, Refusals, SearchResult};
-use super::{Edge, GuaranteeResult, Violation};
-use crate::engines::Budget;
-use crate::history::OpId;
-use crate::linearizability::{Limit, Resource};
+use super::orders::search::SearchResult;
+use super::orders::step::RealTime;
+use super::orders::{self, Refusals};
+use super::result::{Edge, GuaranteeResult, Violation};
+use crate::consistency::check::GRACE_WORK_FACTOR;
+use crate::history::operation::OpId;
+use crate::model::budget::{Budget, Limit, Resource};
 use causal::CausalOrder;
 use constraint_graph::{ConstraintGraph, EdgeLabel, PathStep};
 use describe::ViolationFormatter;
 use reads_from::{AmbiguousReads, ReadsFromHistory};
-
-pub use constraint_graph::Reason;
 
 /// The anomalies that violate causal consistency and its variants, named as the "bad patterns" of
 /// Bouajjani et al. (POPL 2017, section 5).
@@ -463,7 +463,7 @@ impl CachedModelChecker {
                 }
                 None => causal.convergence(
                     &self.reads_from,
-                    &budget.for_object(super::GRACE_WORK_FACTOR * self.reads_from.len()),
+                    &budget.for_object(GRACE_WORK_FACTOR * self.reads_from.len()),
                 ),
             }
         })
@@ -476,7 +476,7 @@ impl CachedModelChecker {
             None => match session_views::check(
                 &self.reads_from,
                 session_views::RequiredOrder::Causal,
-                &budget.for_object(super::GRACE_WORK_FACTOR * self.reads_from.len()),
+                &budget.for_object(GRACE_WORK_FACTOR * self.reads_from.len()),
             ) {
                 CheckResult::Holds => CheckResult::from_limited_check(None, causal.limit),
                 result => result,

@@ -19,8 +19,9 @@ use std::ops::Range;
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::super::objects::{DataType, Object, ObjectsByKey, OperationSpan, Write};
-use super::super::orders::{INITIAL, Step};
-use crate::history::{OpId, ValueId};
+use crate::consistency::orders::step::{INITIAL, Step};
+use crate::history::operation::OpId;
+use crate::history::value::intern::ValueId;
 
 /// The origin of the value that a read returned: a write, or the initial state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

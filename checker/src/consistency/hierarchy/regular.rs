@@ -14,10 +14,12 @@
 use rustc_hash::FxHashMap;
 
 use super::super::objects::{DataType, Object, ObjectsByKey, OperationSpan, Write};
-use super::super::{Edge, GuaranteeResult, ResultAccumulator, Violation};
+use super::Anomaly;
+use super::constraint_graph::Reason;
 use super::describe::ViolationFormatter;
-use super::{Anomaly, Reason};
-use crate::history::ValueId;
+use crate::consistency::check::ResultAccumulator;
+use crate::consistency::result::{Edge, GuaranteeResult, Violation};
+use crate::history::value::intern::ValueId;
 
 /// The register semantics to check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

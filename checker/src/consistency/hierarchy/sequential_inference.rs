@@ -15,7 +15,7 @@ use super::clocks::{self, VectorClocks};
 use super::constraint_graph::{ConstraintGraph, InferredEdge};
 use super::reads_from::{Access, ReadSource, ReadsFromHistory};
 use super::{CheckResult, Counterexample};
-use crate::engines::Budget;
+use crate::model::budget::Budget;
 
 /// Maximum number of rounds of inference. Ordering constraints that are not found by then are left
 /// to the backtracking search.

@@ -18,7 +18,7 @@
 use super::constraint_graph::{ConstraintGraph, InferredEdge};
 use super::reads_from::{Access, ReadSource, ReadsFromHistory};
 use super::{Anomaly, CheckResult, Counterexample};
-use crate::engines::Budget;
+use crate::model::budget::Budget;
 
 /// The partial order that every session must respect when it orders the writes of all sessions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

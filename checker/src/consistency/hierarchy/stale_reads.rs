@@ -10,8 +10,7 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 use super::reads_from::{Access, ReadSource, ReadsFromHistory};
-use crate::engines::Budget;
-use crate::linearizability::Resource;
+use crate::model::budget::{Budget, Resource};
 
 /// Returns a topological order of session order and reads-from that stays close to the order of
 /// invocation, or `None` if they form a cycle.

@@ -12,21 +12,23 @@
 //! | `prefix`, `sources` | the state of the search, and its index of reads and writes |
 
 mod prefix;
-mod search;
+pub(crate) mod search;
 mod sources;
-mod step;
+pub(crate) mod step;
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::objects::{Object, OperationSpan};
 use crate::common::sort;
-use crate::engines::{Budget, Problem};
-use crate::history::{NEVER, OpId, ValueId};
-use crate::model::{Call, CasRegister, RegisterOperation};
+use crate::history::operation::{NEVER, OpId};
+use crate::history::value::intern::ValueId;
+use crate::model::Call;
+use crate::model::budget::Budget;
+use crate::model::objects::cas_register::{CasRegister, RegisterOperation};
+use crate::model::problem::Problem;
 use crate::verifier::{self, ClientStep};
-
-pub(super) use search::SearchResult;
-pub(super) use step::{INITIAL, RealTime, Step};
+use search::SearchResult;
+use step::{INITIAL, RealTime, Step};
 
 /// The effort allowed for a search whose failure decides nothing.
 const QUICK_EFFORT: usize = 20_000;

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use super::step::{INITIAL, RealTime, Step, key_count};
-use crate::history::ValueId;
+use crate::history::value::intern::ValueId;
 
 const NONE: u32 = u32::MAX;
 

@@ -24,8 +24,7 @@
 use super::prefix::{Precedence, Prefix};
 use super::sources::Sources;
 use super::step::{RealTime, Step};
-use crate::engines::Budget;
-use crate::linearizability::Resource;
+use crate::model::budget::{Budget, Resource};
 
 /// The outcome of the search for a sequentially consistent order.
 #[derive(Clone, Debug, PartialEq, Eq)]

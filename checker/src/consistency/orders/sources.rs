@@ -3,7 +3,7 @@
 use rustc_hash::FxHashMap;
 
 use super::step::{INITIAL, RealTime, Step, key_count};
-use crate::history::ValueId;
+use crate::history::value::intern::ValueId;
 
 /// Maximum number of writes of a repeated value for which a read waits.
 const MAX_CANDIDATES: usize = 16;

@@ -1,6 +1,7 @@
 //! The input of the search for an order: register operations as atomic steps.
 
-use crate::history::{OpId, ValueId};
+use crate::history::operation::OpId;
+use crate::history::value::intern::ValueId;
 
 /// The value of every register before its first write.
 pub(in crate::consistency) const INITIAL: ValueId = ValueId::NOT_INTERNED;

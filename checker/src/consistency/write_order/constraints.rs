@@ -18,7 +18,8 @@ use rustc_hash::FxHashMap;
 
 use super::Claim;
 use super::register::{Access, Register};
-use crate::consistency::{Clocks, Guarantee};
+use crate::consistency::clocks::Clocks;
+use crate::consistency::guarantee::Guarantee;
 
 /// Number of accesses of a cycle from which a shorter one is searched.
 const MAX_CYCLE_STARTS: usize = 8;

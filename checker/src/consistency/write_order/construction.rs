@@ -11,7 +11,8 @@ use rustc_hash::FxHashMap;
 
 use super::constraints::{Constraints, Sources};
 use super::register::Access;
-use crate::history::{NEVER, ValueId};
+use crate::history::operation::NEVER;
+use crate::history::value::intern::ValueId;
 
 /// The position by which an access had completed, and the index of its component in the graph.
 type Due = (u32, usize);

@@ -3,10 +3,12 @@
 use super::constraints::{Reason, Step};
 use super::register::{Access, Register};
 use super::search::Refutation;
+use crate::consistency::guarantee::Guarantee;
 use crate::consistency::lost_writes::describe_final_reads;
+use crate::consistency::result::Violation;
 use crate::consistency::thin_air_reads;
-use crate::consistency::{Guarantee, Violation};
-use crate::history::{OpId, ValueId};
+use crate::history::operation::OpId;
+use crate::history::value::intern::ValueId;
 
 /// Describes the contradiction in `refutation`. The message starts with the operations of a session,
 /// and then gives the constraints that contradict them.

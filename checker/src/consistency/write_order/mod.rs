@@ -36,13 +36,16 @@ mod describe;
 mod register;
 mod search;
 
-use super::Guarantee::{
+use super::check::ResultAccumulator;
+use super::clocks::Clocks;
+use super::guarantee::Guarantee;
+use super::guarantee::Guarantee::{
     MonotonicReads, MonotonicWrites, NoLostWrites, NoResurrection, ReadYourWrites,
     WritesFollowReads,
 };
 use super::objects::{DataType, Object, ObjectsByKey, Write};
-use super::{Clocks, Guarantee, GuaranteeResult, ResultAccumulator, Violation};
-use crate::engines::Budget;
+use super::result::{GuaranteeResult, Violation};
+use crate::model::budget::Budget;
 use register::Register;
 use search::{Decision, Refutation, decide};
 

@@ -3,9 +3,10 @@
 use rustc_hash::FxHashMap;
 
 use crate::common::sort;
-use crate::consistency::Guarantee;
+use crate::consistency::guarantee::Guarantee;
 use crate::consistency::objects::{Object, ObjectsByKey, OperationSpan};
-use crate::history::{OpId, ValueId};
+use crate::history::operation::OpId;
+use crate::history::value::intern::ValueId;
 
 /// The initial state, a write or an observation. The first two are *versions*.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -11,8 +11,8 @@ use super::constraints::{Constraints, Reason, Sources, Step};
 use super::construction::first_without_source;
 use super::register::{Access, Register};
 use crate::consistency::orders;
-use crate::engines::Budget;
-use crate::history::NEVER;
+use crate::history::operation::NEVER;
+use crate::model::budget::Budget;
 
 /// The number of graph nodes that a search may visit: a base amount, and an amount per operation.
 const EFFORT: (usize, usize) = (1_000_000, 60);

@@ -4,9 +4,10 @@
 
 use super::run_engine;
 use super::timeline::timeline;
-use crate::engines::{Budget, Outcome, Problem};
-use crate::history::NEVER;
-use crate::model::{Acquired, FencingToken};
+use crate::history::operation::NEVER;
+use crate::model::budget::Budget;
+use crate::model::objects::fencing_token::{Acquired, FencingToken};
+use crate::model::problem::{Outcome, Problem};
 
 /// Checks the history of a fencing token source for linearizability. Supports every history.
 pub(crate) fn decide(

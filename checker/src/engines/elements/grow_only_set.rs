@@ -13,10 +13,12 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::narrowing::{Selection, select_groups};
 use super::run_engine;
-use crate::engines::{Budget, Outcome, Problem};
-use crate::history::{NEVER, OpId, ValueId};
-use crate::model::{Call, GrowOnlySet, GrowOnlySetOperation, Specification};
-
+use crate::history::operation::{NEVER, OpId};
+use crate::history::value::intern::ValueId;
+use crate::model::budget::Budget;
+use crate::model::objects::grow_only_set::{GrowOnlySet, GrowOnlySetOperation};
+use crate::model::problem::{Outcome, Problem};
+use crate::model::{Call, Specification};
 use GrowOnlySetOperation::{Add, Read};
 
 /// Checks a grow-only set's history for linearizability. Supports every history.

@@ -19,29 +19,18 @@
 //!
 //! Each engine is tested against the brute-force check on small random histories.
 
-mod container;
-mod counter;
-mod fencing_token;
-mod grow_only_set;
-mod narrowing;
-mod owner_lock;
+pub(crate) mod container;
+pub(crate) mod counter;
+pub(crate) mod fencing_token;
+pub(crate) mod grow_only_set;
+pub(crate) mod narrowing;
+pub(crate) mod owner_lock;
 mod search;
 mod timeline;
-mod two_state;
+pub(crate) mod two_state;
 
-use super::Outcome;
-use super::{Budget, BudgetMeter, Resource};
-
-pub(crate) use container::priority_queue::order as order_priority_queue;
-pub(crate) use container::queue::order as order_queue;
-pub(crate) use container::stack::order as order_stack;
-pub(crate) use container::{decide as decide_container, narrow as narrow_container};
-pub(crate) use counter::{decide as decide_counter, narrow as narrow_counter};
-pub(crate) use fencing_token::decide as decide_fencing_token;
-pub(crate) use grow_only_set::{decide as decide_grow_only_set, narrow as narrow_grow_only_set};
-pub(crate) use narrowing::{Selection, select_groups};
-pub(crate) use owner_lock::decide as decide_owner_lock;
-pub(crate) use two_state::{decide_mutex, decide_set};
+use crate::model::budget::{Budget, BudgetMeter, Resource};
+use crate::model::problem::Outcome;
 
 /// A linearization as a list of operation indices, or else the index of the operation whose
 /// completion first makes the history non-linearizable.
@@ -69,9 +58,12 @@ fn run_engine<State>(
 mod tests {
     use std::collections::BTreeSet;
 
-    use crate::engines::{Budget, Engine, Limit, Outcome, Problem, brute};
-    use crate::history::NEVER;
-    use crate::model::{Call, Model, Part, Specification, Visitor};
+    use crate::engines::brute;
+    use crate::history::operation::NEVER;
+    use crate::model::budget::{Budget, Limit};
+    use crate::model::built_in::Model;
+    use crate::model::problem::{Engine, Outcome, Problem};
+    use crate::model::{Call, Part, Specification, Visitor};
     use crate::structures::{Structure, structure};
     use crate::thorough::cases;
 

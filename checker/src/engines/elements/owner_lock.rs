@@ -10,9 +10,9 @@ use rustc_hash::FxHashMap;
 
 use super::run_engine;
 use super::timeline::timeline;
-use crate::engines::{Budget, Outcome, Problem};
-use crate::model::{OwnerLock, OwnerLockOperation};
-
+use crate::model::budget::Budget;
+use crate::model::objects::owner_lock::{OwnerLock, OwnerLockOperation};
+use crate::model::problem::{Outcome, Problem};
 use OwnerLockOperation::{Acquire, Release, Renew};
 
 /// Checks the history of a lock with owners for linearizability. Returns `None` (unsupported) if an

@@ -1,6 +1,6 @@
 //! Lists all invocations and completions of an object's operations in history order.
 
-use crate::history::NEVER;
+use crate::history::operation::NEVER;
 use crate::model::Call;
 
 /// An invocation or a completion, packed into one word: the operation's index, and a low bit that

@@ -11,9 +11,12 @@ use std::collections::BinaryHeap;
 
 use super::run_engine;
 use super::timeline::timeline;
-use crate::engines::{Budget, Outcome, Problem};
-use crate::history::NEVER;
-use crate::model::{Call, Mutex, MutexOperation, Set, SetOperation};
+use crate::history::operation::NEVER;
+use crate::model::Call;
+use crate::model::budget::Budget;
+use crate::model::objects::mutex::{Mutex, MutexOperation};
+use crate::model::objects::set::{Set, SetOperation};
+use crate::model::problem::{Outcome, Problem};
 
 /// An operation's effect on an object with two states, such as a mutex.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -13,7 +13,7 @@ use super::resources::{ResourceId, Resources};
 use super::schedule::Schedule;
 use super::{Calls, Observations, ObservedChange, Point};
 use crate::common::sort;
-use crate::history::Value;
+use crate::history::value::Value;
 use crate::model::etcd::server::{Change, ServerState};
 use crate::model::etcd::{
     EtcdOperation, KeyRange, Request, TxnCondition, TxnOperation, TxnOperationResult,

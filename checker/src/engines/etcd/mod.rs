@@ -12,10 +12,10 @@
 mod conflict;
 mod facts;
 mod guidance;
-mod narrowing;
+pub(crate) mod narrowing;
 mod pool;
 mod resources;
-mod run;
+pub(crate) mod run;
 mod schedule;
 mod search;
 
@@ -27,15 +27,14 @@ use self::pool::{ClassId, Pool};
 use self::resources::Resources;
 use self::schedule::Schedule;
 use crate::common::bisect::{Probe, first_failure};
-use crate::engines::{Budget, Outcome, Problem, Resource};
-use crate::history::{NEVER, OpId, Value};
+use crate::history::operation::{NEVER, OpId};
+use crate::history::value::Value;
+use crate::model::budget::{Budget, Resource};
 use crate::model::etcd::server::{Change, ServerState};
 use crate::model::etcd::{EtcdOperation, EtcdSpecification, TxnOperation, VersionedValue};
+use crate::model::problem::{Outcome, Problem};
 use crate::model::{Call, Specification};
 use crate::verifier;
-pub(crate) use run::{EtcdRun, EtcdWrite, Replay};
-
-pub(super) use self::narrowing::narrow;
 
 /// Approximate memory of the tables that the search uses, per operation.
 const TABLE_BYTES_PER_OPERATION: usize = 256;

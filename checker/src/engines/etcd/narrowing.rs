@@ -9,9 +9,10 @@ use super::facts::{Fact, Facts, KnownChange, Versions};
 use super::resources::{ResourceId, Resources};
 use super::schedule::Schedule;
 use super::{Calls, Observations, is_supported};
-use crate::engines::{Budget, BudgetMeter, Resource, Selection, select_groups};
-use crate::history::NEVER;
+use crate::engines::elements::narrowing::{Selection, select_groups};
+use crate::history::operation::NEVER;
 use crate::model::Call;
+use crate::model::budget::{Budget, BudgetMeter, Resource};
 use crate::model::etcd::{EtcdOperation, Request, TxnOperation};
 
 /// Shorter violations are not narrowed, because the general shrinker can name their starting state.

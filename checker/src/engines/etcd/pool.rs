@@ -10,7 +10,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use super::resources::{ResourceId, Resources};
 use super::schedule::Schedule;
 use super::{Calls, Observations};
-use crate::history::Value;
+use crate::history::value::Value;
 use crate::model::etcd::{EtcdOperation, Request, TxnOperation};
 
 /// The index of a class.

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use super::{NoOrder, Observations, Revision, linearize};
-use crate::engines::Budget;
-use crate::history::{History, OpId, Value};
+use crate::history::operation::{History, OpId};
+use crate::history::value::Value;
+use crate::model::budget::Budget;
 use crate::model::etcd::{EtcdSpecification, TxnOperation, decode_requests};
 use crate::model::{ModelError, Part};
 

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 
 use super::{Calls, Point};
 use crate::common::sort;
-use crate::history::NEVER;
+use crate::history::operation::NEVER;
 use crate::model::etcd::{Rejection, Request, TxnOperation};
 
 /// The acknowledged requests of one revision, as indices of calls.

@@ -14,8 +14,9 @@
 use super::metadata::OperationMetadata;
 use super::search;
 use super::transition_cache::{InternedModel, InternedStates, START_STATE};
-use crate::engines::{Budget, Outcome, Problem};
-use crate::history::NEVER;
+use crate::history::operation::NEVER;
+use crate::model::budget::Budget;
+use crate::model::problem::{Outcome, Problem};
 use crate::model::{Call, Specification};
 
 /// A search for a violation can start at an operation that overwrites the whole state. These are

@@ -15,7 +15,7 @@
 use rustc_hash::FxHashSet;
 
 use super::independence::GroupSet;
-use crate::engines::{BudgetMeter, Resource};
+use crate::model::budget::{BudgetMeter, Resource};
 
 const NO_ENTRY: u32 = u32::MAX;
 const INITIAL_SLOTS: usize = 64;
@@ -200,7 +200,7 @@ fn hash_key(head: u64, applied_updates: &[u64]) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::engines::{Budget, Limit};
+    use crate::model::budget::{Budget, Limit};
 
     #[test]
     fn equal_and_dominated_configurations_are_rejected() {

@@ -6,9 +6,9 @@ use indexmap::IndexMap;
 use rustc_hash::FxBuildHasher;
 
 use super::independence::OperationFootprints;
-use crate::engines::Problem;
-use crate::history::NEVER;
+use crate::history::operation::NEVER;
 use crate::model::Specification;
+use crate::model::problem::Problem;
 
 /// The per-operation metadata that the search uses.
 #[derive(Debug)]

@@ -39,7 +39,7 @@ mod metadata;
 mod model_shortcut;
 mod order_heuristic;
 mod order_repair;
-mod search;
+pub(crate) mod search;
 mod starvation;
 #[cfg(test)]
 mod tests;
@@ -47,18 +47,17 @@ mod timeline;
 mod transition_cache;
 mod turns;
 
+use crate::model::Specification;
+use crate::model::budget::{Budget, Resource};
+use crate::model::problem::{Outcome, Problem};
 use metadata::OperationMetadata;
 use model_shortcut::ModelShortcut;
 use order_heuristic::OrderHeuristic;
 use order_repair::OrderRepair;
 use search::DepthFirstSearch;
+use search::cuts::Cuts;
 use transition_cache::{InternedModel, InternedStates};
 use turns::Attempt;
-
-pub(crate) use search::cuts::{Cuts, Reachable};
-
-use super::{Budget, Outcome, Problem, Resource};
-use crate::model::Specification;
 
 /// Checks whether the operations are linearizable.
 ///

@@ -3,8 +3,9 @@
 
 use super::metadata::OperationMetadata;
 use super::turns::{Attempt, Progress};
-use crate::engines::{Budget, Outcome, Problem, Resource};
 use crate::model::Specification;
+use crate::model::budget::{Budget, Resource};
+use crate::model::problem::{Outcome, Problem};
 
 /// The method cannot pause, so it waits for a turn of this many steps: a base amount, plus an amount
 /// per operation.
@@ -77,8 +78,9 @@ fn replay<S: Specification>(problem: &Problem<'_, S>, mut order: Vec<u32>) -> Op
 mod tests {
     use super::*;
     use crate::engines::brute;
-    use crate::history::NEVER;
-    use crate::model::{Call, Model, Part, Visitor};
+    use crate::history::operation::NEVER;
+    use crate::model::built_in::Model;
+    use crate::model::{Call, Part, Visitor};
     use crate::support::{Workload, history};
     use crate::thorough::cases;
 

@@ -18,8 +18,8 @@ use rustc_hash::FxHashMap;
 
 use super::metadata::OperationMetadata;
 use super::transition_cache::InternedModel;
-use crate::engines::Resource;
-use crate::history::NEVER;
+use crate::history::operation::NEVER;
+use crate::model::budget::Resource;
 
 /// Sentinel that means "no operation". It is also the likely position of a write whose value was
 /// never returned, so that such a write sorts last.

@@ -17,8 +17,9 @@ use rustc_hash::{FxBuildHasher, FxHashMap};
 use super::metadata::OperationMetadata;
 use super::transition_cache::{InternedModel, START_STATE, TransitionCache};
 use super::turns::{Attempt, Progress};
-use crate::engines::{Budget, BudgetMeter, Outcome, Resource};
-use crate::history::NEVER;
+use crate::history::operation::NEVER;
+use crate::model::budget::{Budget, BudgetMeter, Resource};
+use crate::model::problem::Outcome;
 
 /// A way to reorder the candidate linearization when one of its operations is impossible in the
 /// model.
@@ -441,12 +442,16 @@ mod tests {
     use rand_chacha::ChaCha8Rng;
 
     use super::*;
-    use crate::engines::general::search;
     use crate::engines::general::transition_cache::InternedStates;
-    use crate::engines::{Limit, Outcome, Problem, Witness, general};
+    use crate::engines::general::{self, search};
+    use crate::engines::options::Options;
+    use crate::engines::witness::Witness;
+    use crate::machines;
     use crate::model::Specification;
-    use crate::recorder::Invocation;
-    use crate::{Options, Recorder, SequentialModel, machines};
+    use crate::model::budget::Limit;
+    use crate::model::problem::{Outcome, Problem};
+    use crate::model::sequential::SequentialModel;
+    use crate::recorder::{Invocation, Recorder};
 
     fn find_linearization(
         metadata: &OperationMetadata,

@@ -8,13 +8,22 @@ use rand_chacha::ChaCha8Rng;
 
 use super::turns::Progress;
 use super::*;
-use crate::engines::{Limit, Witness, brute};
-use crate::history::{NEVER, OpId, ReadOptions, load_reader};
-use crate::model::{Call, Model, Part, Visitor};
+use crate::engines::brute;
+use crate::engines::options::Options;
+use crate::engines::witness::Witness;
+use crate::history::operation::{NEVER, OpId};
+use crate::history::read::{ReadOptions, load_reader};
+use crate::linearizability::verdict::Verdict;
+use crate::machines;
+use crate::model::budget::Limit;
+use crate::model::built_in::Model;
+use crate::model::sequential::SequentialModel;
+use crate::model::{Call, Part, Visitor};
+use crate::recorder::Recorder;
+use crate::recorder::typed::TypedHistory;
 use crate::structures::{STRUCTURES, structure};
 use crate::support::{WORKLOADS, history};
 use crate::thorough::cases;
-use crate::{Options, Recorder, SequentialModel, TypedHistory, Verdict, machines};
 
 /// Test model: a list that supports put, append and get, and also dequeueing its first element.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]

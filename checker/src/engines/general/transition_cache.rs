@@ -8,7 +8,8 @@ use indexmap::IndexSet;
 use rustc_hash::{FxBuildHasher, FxHashMap};
 
 use super::metadata::OperationMetadata;
-use crate::engines::{BudgetMeter, Problem, Resource};
+use crate::model::budget::{BudgetMeter, Resource};
+use crate::model::problem::Problem;
 use crate::model::{Accesses, Call, IsPast, Specification};
 
 const IMPOSSIBLE_TRANSITION: u32 = u32::MAX;

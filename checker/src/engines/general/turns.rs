@@ -4,7 +4,8 @@
 //! turns of equal length, the check takes at most a constant factor longer than the best one.
 
 use super::metadata::OperationMetadata;
-use crate::engines::{Budget, Outcome, Resource};
+use crate::model::budget::{Budget, Resource};
+use crate::model::problem::Outcome;
 
 /// Length of the first turns in steps: a base amount, plus an amount for each operation that the
 /// attempt gets past. It doubles with each round.

@@ -2,8 +2,8 @@
 
 use rustc_hash::FxHashMap;
 
-use crate::history::ValueId;
-use crate::model::RegisterOperation;
+use crate::history::value::intern::ValueId;
+use crate::model::objects::cas_register::RegisterOperation;
 
 /// An operation on a register.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -24,9 +24,11 @@ use std::iter::successors;
 use rustc_hash::FxHashMap;
 
 use crate::common::sort;
-use crate::history::{NEVER, OpId, ValueId};
+use crate::history::operation::{NEVER, OpId};
+use crate::history::value::intern::ValueId;
+use crate::model::Call;
+use crate::model::objects::cas_register::RegisterOperation;
 use crate::model::problem::Shortage;
-use crate::model::{Call, RegisterOperation};
 
 type Op = Call<RegisterOperation>;
 
@@ -238,8 +240,13 @@ mod tests {
     use rand_chacha::ChaCha8Rng;
 
     use super::*;
-    use crate::engines::{Budget, Outcome, Problem, brute, general};
-    use crate::model::{CasRegister, Specification};
+    use crate::engines::{brute, general};
+    use crate::history::operation::{NEVER, OpId};
+    use crate::history::value::intern::ValueId;
+    use crate::model::Specification;
+    use crate::model::budget::Budget;
+    use crate::model::objects::cas_register::{CasRegister, RegisterOperation};
+    use crate::model::problem::{Outcome, Problem};
     use crate::thorough::cases;
 
     /// Returns operations on few values, most of which follow each other, so that chains arise.

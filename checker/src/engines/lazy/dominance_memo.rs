@@ -19,7 +19,7 @@
 //! stored without the other constraints, so that it dominates more configurations.
 
 use super::packed_counters::all_counters_at_most;
-use crate::engines::{BudgetMeter, Resource};
+use crate::model::budget::{BudgetMeter, Resource};
 
 const NONE: u32 = u32::MAX;
 
@@ -169,7 +169,7 @@ impl DominanceMemo {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::engines::{Budget, Limit};
+    use crate::model::budget::{Budget, Limit};
 
     #[test]
     fn dominated_configurations_are_rejected() {

@@ -26,7 +26,7 @@
 //! The rest of the order is derived once the search succeeds ([`full_order`]).
 
 mod action;
-mod count;
+pub(crate) mod count;
 mod dominance_memo;
 mod full_order;
 mod last_use;
@@ -39,11 +39,12 @@ mod solve;
 #[cfg(test)]
 mod tests;
 
-use crate::engines::{Budget, Outcome};
-use crate::history::ValueId;
-use crate::model::{Call, RegisterOperation};
-
-pub(super) use count::find_shortage;
+use crate::history::value::intern::ValueId;
+use crate::model::Call;
+use crate::model::budget::Budget;
+use crate::model::objects::cas_register::RegisterOperation;
+use crate::model::problem::Outcome;
+use count::find_shortage;
 use preprocess::PreparedHistory;
 use solve::{LimitReached, PauseSettings, solve};
 

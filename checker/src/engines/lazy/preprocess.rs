@@ -8,9 +8,11 @@ use super::action::{RegisterAction, ValueNumbering};
 use super::dominance_memo::ConfigurationSize;
 use super::last_use::last_observable_positions;
 use super::packed_counters::{CounterAllocator, PackedCounter};
-use crate::engines::{BudgetMeter, Resource};
-use crate::history::{NEVER, ValueId};
-use crate::model::{Call, RegisterOperation};
+use crate::history::operation::NEVER;
+use crate::history::value::intern::ValueId;
+use crate::model::Call;
+use crate::model::budget::{BudgetMeter, Resource};
+use crate::model::objects::cas_register::RegisterOperation;
 
 /// An event in the timeline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

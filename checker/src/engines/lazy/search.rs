@@ -23,7 +23,7 @@ use super::pending_operations::PendingOperations;
 use super::preprocess::{Event, PreparedHistory, START_VALUE};
 use super::{set_bit_indices, word_and_mask};
 use crate::engines::rationing::Rationing;
-use crate::engines::{Budget, BudgetMeter, Resource};
+use crate::model::budget::{Budget, BudgetMeter, Resource};
 
 /// A write or compare-and-set `op` that the search linearized just before the event with index
 /// `at`.

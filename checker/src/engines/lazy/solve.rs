@@ -33,8 +33,10 @@ use super::search::{IndeterminateUse, RegisterSearch, SearchStart, SearchStatus}
 use super::word_and_mask;
 use crate::common::bisect::{Probe, first_failure};
 use crate::engines::rationing::Rationing;
-use crate::engines::{Budget, Outcome, Resource};
-use crate::history::{NEVER, ValueId};
+use crate::history::operation::NEVER;
+use crate::history::value::intern::ValueId;
+use crate::model::budget::{Budget, Resource};
+use crate::model::problem::Outcome;
 
 /// Settings for when to pause the search of the whole history, and look for a violation in the most
 /// recent events instead.

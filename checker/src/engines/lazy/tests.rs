@@ -8,11 +8,14 @@ use rustc_hash::FxHashSet;
 use super::preprocess::PreparedHistory;
 use super::search::{IndeterminateUse, RegisterSearch, SearchStart, SearchStatus};
 use super::solve::{PauseSettings, search_relaxed_from, solve};
-use crate::engines::{Budget, Limit, Outcome, brute};
-use crate::history::{NEVER, OpId, ValueId};
-use crate::model::{Call, CasRegister, RegisterOperation};
+use crate::engines::brute;
+use crate::history::operation::{NEVER, OpId};
+use crate::history::value::intern::ValueId;
+use crate::model::Call;
+use crate::model::budget::{Budget, Limit};
+use crate::model::objects::cas_register::{CasRegister, RegisterOperation};
+use crate::model::problem::Outcome;
 use crate::thorough::cases;
-
 use RegisterOperation::{Cas, CasMismatch, Read, ReadUnknown, Write};
 
 type Calls = Vec<Call<RegisterOperation>>;

@@ -1,13 +1,14 @@
 //! Shortcuts for transactions on several registers, which otherwise get the general search.
 
-pub(super) mod narrowing;
+pub(crate) mod narrowing;
 mod serial_order;
 mod sources;
 
-use super::{Budget, Outcome, Problem};
-use crate::history::ValueId;
-use crate::model::objects::multi_register::external_accesses;
-use crate::model::{Call, MicroOperation, MultiRegister};
+use crate::history::value::intern::ValueId;
+use crate::model::Call;
+use crate::model::budget::Budget;
+use crate::model::objects::multi_register::{MicroOperation, MultiRegister};
+use crate::model::problem::{Outcome, Problem};
 
 type Transaction = Call<Vec<MicroOperation>>;
 

@@ -7,12 +7,16 @@
 
 use rustc_hash::FxHashMap;
 
-use super::MicroOperation::{self, Read, Write};
+use super::Transaction;
 use super::sources::erase;
-use super::{MultiRegister, Transaction, external_accesses};
-use crate::engines::{Budget, Outcome, Problem, Selection, brute, decide, select_groups};
-use crate::history::{NEVER, OpId};
+use crate::engines::elements::narrowing::{Selection, select_groups};
+use crate::engines::{brute, decide};
+use crate::history::operation::{NEVER, OpId};
 use crate::model::Specification;
+use crate::model::budget::Budget;
+use crate::model::objects::multi_register::MicroOperation::{self, Read, Write};
+use crate::model::objects::multi_register::{MultiRegister, external_accesses};
+use crate::model::problem::{Outcome, Problem};
 
 /// Numbers of most recent transactions that are tried, with those of the proof, as the first subset.
 const RECENT_TRANSACTIONS: [usize; 6] = [0, 16, 64, 256, 1024, 4096];
@@ -100,8 +104,9 @@ fn restore_last_writers(calls: &[Transaction], removed: &mut [bool]) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::objects::multi_register::decode_parts;
-    use crate::model::{Model, Part};
+    use crate::model::Part;
+    use crate::model::built_in::Model;
+    use crate::model::objects::multi_register::{MultiRegister, decode_parts};
     use crate::support::{Workload, history};
     use crate::thorough::cases;
 

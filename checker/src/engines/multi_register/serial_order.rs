@@ -6,13 +6,18 @@
 
 use rustc_hash::FxHashMap;
 
-use super::MicroOperation::{Read, Write};
-use super::{Transaction, external_accesses};
-use crate::engines::Budget;
-use crate::history::{NEVER, Outcome, Value, ValueId};
-use crate::transactions::input::history::OpKind;
+use super::Transaction;
+use crate::history::operation::{NEVER, Outcome};
+use crate::history::value::Value;
+use crate::history::value::intern::ValueId;
+use crate::model::budget::Budget;
+use crate::model::objects::multi_register::MicroOperation::{Read, Write};
+use crate::model::objects::multi_register::external_accesses;
+use crate::transactions::check::check_within;
+use crate::transactions::input::history::{self, OpKind};
 use crate::transactions::input::history_builder::HistoryBuilder;
-use crate::transactions::{self, Level, Options};
+use crate::transactions::level::Level;
+use crate::transactions::report::Options;
 
 /// No order is sought if there is more than one guessed source per this many transactions.
 const TRANSACTIONS_PER_GUESS: usize = 16;
@@ -39,7 +44,7 @@ pub(super) fn suggest(
     let steps = STEPS.0 + STEPS.1 * calls.len() as u64;
     let options = Options { steps, memory: budget.memory(), ..Options::default() };
     let level = Level::STRICT_SERIALIZABLE;
-    let report = transactions::check_within(&history, &options, &[level], budget).report;
+    let report = check_within(&history, &options, &[level], budget).report;
     let witness = report.witnesses.into_iter().find(|witness| witness.level == level)?;
     Some(witness.order.into_iter().map(|number| indices[number as usize]).collect())
 }
@@ -85,7 +90,7 @@ fn with_unique_values(start: &[ValueId], calls: &[Transaction]) -> Option<Vec<Ve
 fn as_transactions(
     calls: &[Transaction],
     accesses: &[Vec<UniqueAccess>],
-) -> Option<(transactions::History, Vec<u32>)> {
+) -> Option<(history::History, Vec<u32>)> {
     let mut events = Vec::with_capacity(2 * calls.len());
     for (index, call) in calls.iter().enumerate() {
         events.extend([(call.call, index), (call.ret, index)]);

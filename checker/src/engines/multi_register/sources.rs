@@ -8,9 +8,11 @@
 //! - Deleting transactions from a linearization keeps a read legal if all deleted writes of its value
 //!   are ruled out, because the write that it saw is then still the last one before it.
 
-use super::MicroOperation::{self, Read, Write};
-use super::{Transaction, external_accesses};
-use crate::history::{NEVER, ValueId};
+use super::Transaction;
+use crate::history::operation::NEVER;
+use crate::history::value::intern::ValueId;
+use crate::model::objects::multi_register::MicroOperation::{self, Read, Write};
+use crate::model::objects::multi_register::external_accesses;
 
 /// One write that a transaction leaves behind.
 #[derive(Clone, Copy, Debug)]

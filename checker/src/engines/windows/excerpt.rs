@@ -8,8 +8,8 @@
 
 use std::collections::BTreeSet;
 
-use crate::engines::Outcome;
-use crate::history::NEVER;
+use crate::history::operation::NEVER;
+use crate::model::problem::Outcome;
 use crate::model::{Call, Specification};
 
 /// An excerpt that leaves out recent operations is used only if it has at most this many. A longer

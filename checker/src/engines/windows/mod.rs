@@ -11,15 +11,16 @@
 //! might have allowed one. Only an [`excerpt`] proves a violation. If none does, the check goes back
 //! and tries a longer window, and gives up once that would span the history.
 
-mod excerpt;
+pub(crate) mod excerpt;
 #[cfg(test)]
 mod tests;
 
-use super::{Budget, Engine, Outcome, Problem, general};
-use crate::history::NEVER;
+use super::general;
+use crate::history::operation::NEVER;
+use crate::model::budget::Budget;
+use crate::model::problem::{Engine, Outcome, Problem};
 use crate::model::{Call, Specification};
-
-pub(crate) use excerpt::Prefix;
+use excerpt::Prefix;
 
 /// Number of operations in a window, unless a shorter one has just failed.
 const WINDOW_OPERATIONS: usize = 256;

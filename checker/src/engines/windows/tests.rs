@@ -5,10 +5,17 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::*;
-use crate::engines::decide_without_pruning;
-use crate::history::{EventType, History, Value};
-use crate::linearizability::{Limit, Options, Verdict, brute, certify, examine};
-use crate::model::{Model, Part, Visitor};
+use crate::engines::options::Options;
+use crate::engines::witness::certify;
+use crate::engines::{brute, decide_without_pruning};
+use crate::history::event::EventType;
+use crate::history::operation::{History, NEVER};
+use crate::history::value::Value;
+use crate::linearizability::examine;
+use crate::linearizability::verdict::Verdict;
+use crate::model::budget::Limit;
+use crate::model::built_in::Model;
+use crate::model::{Part, Visitor};
 use crate::support::{Operation, events};
 use crate::thorough::cases;
 

@@ -7,8 +7,8 @@ use rustc_hash::FxHashMap;
 use super::sweep::{IntervalTimeline, Zone};
 use super::value_index::INITIAL_VALUE_INDEX;
 use super::{Contradiction, UniqueValuesError};
-use crate::engines::BudgetMeter;
-use crate::history::NEVER;
+use crate::history::operation::NEVER;
+use crate::model::budget::BudgetMeter;
 
 /// Sentinel that means "no successor value". It can equal the initial value's index, because no
 /// operation writes that value.

@@ -6,7 +6,7 @@
 
 use super::{Contradiction, UniqueValuesError};
 use crate::common::bisect::{Probe, first_failure};
-use crate::engines::Outcome;
+use crate::model::problem::Outcome;
 
 /// A history with unique values that can be checked for linearizability, as a whole or up to a
 /// given position.

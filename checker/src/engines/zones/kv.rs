@@ -20,10 +20,13 @@ use super::sweep::IntervalTimeline;
 use super::value_index::INITIAL_VALUE_INDEX;
 use super::written_pieces::{WrittenPieces, content_length};
 use super::{Contradiction, UniqueValuesError, register};
-use crate::engines::{Budget, BudgetMeter, Outcome, Problem, brute};
-use crate::history::{NEVER, ValueId};
-use crate::model::{Call, Content, KeyOperation, Kv, Specification};
-
+use crate::engines::brute;
+use crate::history::operation::NEVER;
+use crate::history::value::intern::ValueId;
+use crate::model::budget::{Budget, BudgetMeter};
+use crate::model::objects::kv::{Content, KeyOperation, Kv};
+use crate::model::problem::{Outcome, Problem};
+use crate::model::{Call, Specification};
 use KeyOperation::{Append, Cas, CasMismatch, Get, Put, ReplaceOther};
 
 type Op = Call<KeyOperation>;

@@ -21,18 +21,14 @@
 
 mod clusters;
 mod first_violation;
-mod kv;
-mod operation_source;
-mod register;
+pub(crate) mod kv;
+pub(crate) mod operation_source;
+pub(crate) mod register;
 mod sweep;
 mod value_index;
 mod written_pieces;
 
-use super::Resource;
-
-pub(crate) use kv::decide as decide_kv;
-pub(crate) use operation_source::ColumnarOperations;
-pub(crate) use register::{decide as decide_register, linearize_from_columns};
+use crate::model::budget::Resource;
 
 /// The reason why the engine for histories with unique written values returned no linearization.
 #[derive(Debug)]
@@ -64,10 +60,12 @@ struct Contradiction {
 mod tests {
     use std::collections::BTreeSet;
 
-    use crate::History;
-    use crate::engines::{Budget, Engine, Limit, Outcome, Problem, brute, decide_without_pruning};
-    use crate::history::NEVER;
-    use crate::model::{Call, Model, Part, Specification, Visitor};
+    use crate::engines::{brute, decide_without_pruning};
+    use crate::history::operation::{History, NEVER};
+    use crate::model::budget::{Budget, Limit};
+    use crate::model::built_in::Model;
+    use crate::model::problem::{Engine, Outcome, Problem};
+    use crate::model::{Call, Part, Specification, Visitor};
     use crate::thorough::cases;
     use crate::unique::{Unique, unique};
 

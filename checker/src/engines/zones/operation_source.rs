@@ -4,8 +4,9 @@
 use std::borrow::Cow;
 
 use super::UniqueValuesError;
-use crate::history::{History, OpId, Operation, Outcome};
-use crate::model::{Call, RegisterDecoder, RegisterOperation};
+use crate::history::operation::{History, OpId, Operation, Outcome};
+use crate::model::Call;
+use crate::model::objects::cas_register::{RegisterDecoder, RegisterOperation};
 
 /// An indexed sequence of register operations. Reading them is most of the engine's work, so the
 /// engine is compiled separately for each implementation.

@@ -10,10 +10,12 @@ use super::operation_source::{ColumnarOperations, OperationSource};
 use super::sweep::IntervalTimeline;
 use super::value_index::ValueIndexMap;
 use super::{Contradiction, UniqueValuesError};
-use crate::engines::{Budget, BudgetMeter, Outcome, Problem};
-use crate::history::{NEVER, ValueId};
-use crate::model::{Call, CasRegister, RegisterOperation};
-
+use crate::history::operation::NEVER;
+use crate::history::value::intern::ValueId;
+use crate::model::Call;
+use crate::model::budget::{Budget, BudgetMeter};
+use crate::model::objects::cas_register::{CasRegister, RegisterOperation};
+use crate::model::problem::{Outcome, Problem};
 use RegisterOperation::{Cas, CasMismatch, Read, ReadUnknown, Write};
 
 type DecodedOperations<'a> = Cow<'a, [Call<RegisterOperation>]>;

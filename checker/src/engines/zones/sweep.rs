@@ -7,7 +7,7 @@ use std::hint::select_unpredictable;
 
 use super::UniqueValuesError;
 use super::value_index::INITIAL_VALUE_INDEX;
-use crate::engines::BudgetMeter;
+use crate::model::budget::BudgetMeter;
 
 /// Intervals are ordered by bucket sort if the history has at most this many positions per
 /// interval. Sparser intervals are ordered by a comparison sort.

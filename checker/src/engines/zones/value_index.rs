@@ -5,7 +5,7 @@ use rustc_hash::FxBuildHasher;
 
 use super::UniqueValuesError;
 use super::operation_source::OperationSource;
-use crate::history::ValueId;
+use crate::history::value::intern::ValueId;
 
 /// Value IDs are used directly as table indices if their range has at most this many IDs per
 /// operation. Sparser IDs are hashed.

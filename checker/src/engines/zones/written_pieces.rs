@@ -9,8 +9,9 @@ use rustc_hash::FxHashMap;
 
 use super::UniqueValuesError;
 use super::value_index::INITIAL_VALUE_INDEX;
-use crate::history::ValueId;
-use crate::model::{Call, Content, KeyOperation};
+use crate::history::value::intern::ValueId;
+use crate::model::Call;
+use crate::model::objects::kv::{Content, KeyOperation};
 
 /// The strings or list items that were put or appended to a key, each with the number of its write.
 #[derive(Debug)]

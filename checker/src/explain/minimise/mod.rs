@@ -20,20 +20,18 @@
 //! search over safe removals is delta debugging (Zeller & Hildebrandt, IEEE TSE 2002), with the
 //! linearizability check as the test.
 
-mod strategy;
+pub(crate) mod strategy;
 mod subject;
 #[cfg(test)]
 mod tests;
 
 use std::cell::OnceCell;
 
-use crate::engines::{Budget, Limit};
-use crate::history::{NEVER, OpId};
+use crate::history::operation::{NEVER, OpId};
+use crate::model::budget::{Budget, Limit};
 use crate::model::problem::Shortage;
 use crate::model::{Call, Specification};
 use subject::{ReplaceablePrefix, StartingPoint, Subject, TypedSubject, kept_calls};
-
-pub(super) use strategy::Violation;
 
 /// The shrinker tries to drop the beginning of the history by cutting just before an invocation.
 /// This is the maximum number of such cuts to try, latest first.

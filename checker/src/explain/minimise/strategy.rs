@@ -5,10 +5,13 @@
 //! time, so in a long history it starts from an [excerpt](Prefix::violating_excerpt).
 
 use super::{MAX_READABLE_LEN, MinimisedHistory, ShrinkBudgets, minimise};
-use crate::engines::{Budget, Limit, Prefix, Problem, decide};
-use crate::explain::{Cause, LONG_HISTORY, ProvenCause};
-use crate::history::OpId;
-use crate::model::problem::Shortage;
+use crate::engines::decide;
+use crate::engines::windows::excerpt::Prefix;
+use crate::explain::LONG_HISTORY;
+use crate::history::operation::OpId;
+use crate::model::budget::{Budget, Limit};
+use crate::model::cause::{Cause, ProvenCause};
+use crate::model::problem::{Problem, Shortage};
 use crate::model::{Call, Specification};
 
 /// The shrinker keeps every result as it was recorded, so its counterexample is preferred unless it is

@@ -5,8 +5,12 @@
 use std::cell::Cell;
 
 use super::ShrinkBudgets;
-use crate::engines::{Budget, Cuts, Outcome, Problem, Reachable, brute, configurations, decide};
-use crate::history::OpId;
+use crate::engines::general::configurations;
+use crate::engines::general::search::cuts::{Cuts, Reachable};
+use crate::engines::{brute, decide};
+use crate::history::operation::OpId;
+use crate::model::budget::Budget;
+use crate::model::problem::{Outcome, Problem};
 use crate::model::{Call, Specification};
 
 /// Maximum number of states, apart from the initial state, that are tried as the counterexample's

@@ -4,8 +4,11 @@ use std::sync::Arc;
 
 use super::*;
 use crate::engines::brute;
+use crate::history::operation::OpId;
 use crate::machines;
-use crate::model::{Model, Part, Visitor};
+use crate::model::budget::Limit;
+use crate::model::built_in::Model;
+use crate::model::{Part, Visitor};
 use crate::structures::{STRUCTURES, structure};
 use crate::support::{WORKLOADS, history};
 use crate::thorough::cases;

@@ -9,8 +9,11 @@ mod visible;
 use rustc_hash::FxHashSet;
 
 use super::LONG_HISTORY;
-use crate::engines::{Budget, Outcome, Prefix, Problem, decide, decide_without_pruning};
-use crate::history::NEVER;
+use crate::engines::windows::excerpt::Prefix;
+use crate::engines::{decide, decide_without_pruning};
+use crate::history::operation::NEVER;
+use crate::model::budget::Budget;
+use crate::model::problem::{Outcome, Problem};
 use crate::model::{Call, Specification};
 use visible::visible_states;
 

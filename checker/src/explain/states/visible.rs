@@ -5,9 +5,12 @@
 //! is appended to the history. The search then reports a violation at that last operation, with all
 //! states that it reached. Each of those includes the state recorded at the read.
 
-use crate::engines::{Budget, Outcome, Problem, decide_without_pruning};
-use crate::history::{History, OpId};
-use crate::model::{Call, InternedObject, InternedSpecification, Specification};
+use crate::engines::decide_without_pruning;
+use crate::history::operation::{History, OpId};
+use crate::model::budget::Budget;
+use crate::model::interned::{InternedObject, InternedSpecification};
+use crate::model::problem::{Outcome, Problem};
+use crate::model::{Call, Specification};
 
 #[derive(Debug)]
 struct StateRecordingModel<'a, 'object>(&'a dyn InternedObject<'object>);

@@ -1,8 +1,6 @@
 //! History file formats and format detection.
 
 use std::fmt;
-use std::fs::File;
-use std::io::Read;
 use std::path::Path;
 use std::str::FromStr;
 
@@ -154,13 +152,6 @@ impl Format {
         }
     }
 
-    /// Detects the format of the file at `path` from its first bytes or its name.
-    pub fn of_file(path: &Path) -> Option<Self> {
-        let mut head = Vec::new();
-        File::open(path).ok()?.take(HEAD_BYTES as u64).read_to_end(&mut head).ok()?;
-        Self::detect(&head, path.to_str()?, &Mapping::default()).ok()
-    }
-
     /// Returns the format that the file extension suggests.
     pub fn of_path(path: &Path) -> Option<Self> {
         match path.extension()?.to_str()?.to_ascii_lowercase().as_str() {
@@ -201,7 +192,6 @@ impl fmt::Display for Format {
 /// Error from parsing an unknown format name.
 #[derive(Debug, thiserror::Error)]
 #[error("unknown format {name:?}; the formats are {}", Format::names())]
-#[doc(hidden)]
 pub struct UnknownFormat {
     name: String,
 }

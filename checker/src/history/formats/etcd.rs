@@ -189,8 +189,9 @@ fn convert_watch_response(response: &Value, has_is_create: bool) -> Option<Optio
 #[cfg(test)]
 mod tests {
     use crate::collections::Collection;
-    use crate::consistency::GuaranteeResult;
-    use crate::history::{History, read_bytes};
+    use crate::consistency::result::GuaranteeResult;
+    use crate::history::operation::History;
+    use crate::history::read::read_bytes;
 
     fn watch_json(revisions: &[u32]) -> String {
         let event = |revision: &u32| {

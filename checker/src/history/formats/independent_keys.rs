@@ -2,7 +2,7 @@
 //!
 //! Jepsen's `independent` tests run many objects at once and write every value as `[key value]`. In
 //! a file, that looks like any two-element list, such as the `[old new]` of a compare-and-set. The
-//! key is therefore moved to [`Event::key`](crate::history::Event::key) only on request, or if the whole
+//! key is therefore moved to [`Event::key`](crate::history::event::Event::key) only on request, or if the whole
 //! history clearly has this form. That is known only at the end, so rows are buffered until it is
 //! ruled out.
 

@@ -163,8 +163,10 @@ pub(crate) fn integer_value(number: i128) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::history::event::Event;
+    use crate::history::operation::History;
     use crate::history::parsing::records::{RecordSyntax, stream_records};
-    use crate::history::{Event, History, read_bytes};
+    use crate::history::read::read_bytes;
 
     /// Many recorders omit a zero fraction, so one file can have both `1.5` and `2` as times in
     /// seconds.

@@ -109,7 +109,6 @@ impl RecordField {
 /// | `call-id=request` | the field that pairs a return with its call |
 /// | `time-unit=ms` | numeric times are in `s`, `ms`, `us` or `ns` |
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct Mapping {
     text: String,
     fields: Vec<(RecordField, Vec<FieldSource>)>,
@@ -147,7 +146,6 @@ type FieldPath = Vec<String>;
 #[error(
     "`{0}` is not a valid mapping; for example, write process=client,value=Input.value,time-unit=ms"
 )]
-#[doc(hidden)]
 pub struct ParseMappingError(String);
 
 impl FromStr for Mapping {

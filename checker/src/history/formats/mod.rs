@@ -7,12 +7,10 @@ pub(crate) mod etcd;
 pub(crate) mod independent_keys;
 pub(crate) mod jepsen;
 pub(crate) mod jepsen_log;
-#[doc(hidden)]
 pub mod jsonl;
-pub(crate) mod jsonl_fast_path;
+mod jsonl_fast_path;
 pub(crate) mod mapped_reader;
 pub(crate) mod mapping;
-#[doc(hidden)]
 pub mod rash;
 pub(crate) mod unused_fields;
 pub(crate) mod versioned_kv;

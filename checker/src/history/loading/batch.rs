@@ -131,7 +131,7 @@ pub(crate) struct EventBatch {
     pub(crate) cut_off: Option<u32>,
     /// Client names, by process number.
     pub(crate) clients: Vec<(u64, Arc<str>)>,
-    /// Positions in `rows` of the [flagged](crate::history::Operation::is_flagged) invocations, and of the
+    /// Positions in `rows` of the [flagged](crate::history::operation::Operation::is_flagged) invocations, and of the
     /// completions that report a rebalance.
     pub(crate) flagged: Vec<usize>,
     /// Lines that were skipped because they are not events.

@@ -169,7 +169,7 @@ pub(crate) struct AssembledFile<W> {
     pub(crate) is_keyed: bool,
     /// Client names, by process number.
     pub(crate) clients: Vec<(u64, Arc<str>)>,
-    /// Positions of the [flagged](crate::history::Operation::is_flagged) events, in ascending order.
+    /// Positions of the [flagged](crate::history::operation::Operation::is_flagged) events, in ascending order.
     pub(crate) flagged: Vec<usize>,
     pub(crate) warnings: Vec<Warning>,
     pub(crate) unused: UnusedFields,

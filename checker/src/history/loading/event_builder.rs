@@ -53,7 +53,7 @@ pub(crate) struct EventBuilder {
     /// Whether the event has Jepsen's flags `:final?` and `:seek-to-beginning?`.
     pub(crate) is_final: bool,
     pub(crate) seeks: bool,
-    /// Whether the event [reports a rebalance](crate::history::Operation::was_rebalanced).
+    /// Whether the event [reports a rebalance](crate::history::operation::Operation::was_rebalanced).
     pub(crate) was_rebalanced: bool,
 }
 

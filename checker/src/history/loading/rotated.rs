@@ -10,7 +10,6 @@ use std::path::{Path, PathBuf};
 /// Reads a history file and the files that continue it after rotation as one stream. Reading again
 /// after the end returns any data written since.
 #[derive(Debug)]
-#[doc(hidden)]
 pub struct Rotated {
     first: PathBuf,
     number: usize,

@@ -161,7 +161,8 @@ fn read_records(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::{ReadOptions, Value, load_interpreted};
+    use crate::history::read::{ReadOptions, load_interpreted};
+    use crate::history::value::Value;
 
     #[test]
     fn only_a_built_in_model_gets_false_for_a_delete_that_found_nothing() {

@@ -165,7 +165,9 @@ impl ProcessAllocator {
 
 #[cfg(test)]
 mod tests {
-    use crate::history::{History, Loaded, Mapping, ReadOptions, load_mapped, load_reader};
+    use crate::history::formats::mapping::Mapping;
+    use crate::history::operation::History;
+    use crate::history::read::{Loaded, ReadOptions, load_mapped, load_reader};
 
     fn load_text(text: &str, map: Option<&str>) -> Result<Loaded, String> {
         let options = ReadOptions::default();

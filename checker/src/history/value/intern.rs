@@ -15,19 +15,18 @@ use indexmap::IndexSet;
 use rustc_hash::FxBuildHasher;
 
 use super::number::with_canonical_numbers;
-use crate::history::Value;
+use crate::history::value::Value;
 
-/// Id of an interned value. Within one [`History`](crate::history::History), ids are equal exactly when the
+/// Id of an interned value. Within one [`History`](crate::history::operation::History), ids are equal exactly when the
 /// values are.
 ///
 /// Ids are not dense: those from 2^31 up encode an integer inline, and the others count up from 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-#[doc(hidden)]
-pub struct ValueId(pub(crate) u32);
+pub(crate) struct ValueId(pub(crate) u32);
 
 impl ValueId {
     /// The id of [`Value::Nil`] in every history.
-    pub const NIL: ValueId = ValueId(0);
+    pub(crate) const NIL: ValueId = ValueId(0);
     /// Placeholder for a value that does not occur in the history, such as a model's initial value.
     pub(crate) const NOT_INTERNED: ValueId = ValueId(u32::MAX);
     /// Id of the integer 0. Positive integers take the following ids, up to

@@ -6,7 +6,8 @@ use super::{
     EtcdOperation, KeyRange, Rejection, Request, Response, ResponseBody, TxnCondition,
     TxnOperation, TxnOperationResult, VersionedValue,
 };
-use crate::history::{Operation, Outcome, Value};
+use crate::history::operation::{Operation, Outcome};
+use crate::history::value::Value;
 use crate::model::{
     ModelError, malformed_argument_error, malformed_result_error, unknown_function_error,
 };

@@ -29,7 +29,9 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use self::decode::decode_operation;
 use self::server::{Change, ServerState};
 use super::{ModelError, Part, Specification, decode_part};
-use crate::history::{History, OpId, Operation, Value};
+use crate::history::operation::{History, OpId, Operation};
+use crate::history::value::Value;
+use crate::model::built_in::Model;
 use crate::model::problem::{Algorithms, Specialised};
 use crate::model::record::OperationRecord;
 
@@ -139,7 +141,7 @@ pub(crate) struct VersionedValue {
     pub(crate) version: i64,
 }
 
-impl super::Model {
+impl Model {
     /// Formats a request of etcd's robustness tests, with its response if that is known. Returns
     /// `None` if `operation` is not such a request.
     pub(crate) fn etcd_label(operation: Operation<'_>) -> Option<String> {

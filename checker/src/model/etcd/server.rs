@@ -9,7 +9,7 @@ use super::{
     KeyRange, Rejection, Request, Response, ResponseBody, TxnCondition, TxnOperation,
     TxnOperationResult, VersionedValue,
 };
-use crate::history::Value;
+use crate::history::value::Value;
 
 /// Server state: the revision, the keys with their leases, and the granted leases.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

@@ -5,8 +5,12 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::{Value as Json, json};
 
 use super::*;
-use crate::history::read_bytes;
-use crate::{Model, Options, Verdict, check};
+use crate::engines::options::Options;
+use crate::history::operation::History;
+use crate::history::read::read_bytes;
+use crate::linearizability::check;
+use crate::linearizability::verdict::Verdict;
+use crate::model::built_in::Model;
 
 fn random_request(rng: &mut impl Rng, number: i64) -> Request {
     let key: Arc<str> = format!("key{}", rng.random_range(0..3)).into();

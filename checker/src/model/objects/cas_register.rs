@@ -4,18 +4,21 @@ use std::hint::select_unpredictable;
 
 use rustc_hash::FxHashSet;
 
-use crate::history::{History, NEVER, Operation, Outcome, Value, ValueId};
+use crate::history::operation::{History, NEVER, Operation, Outcome};
+use crate::history::value::Value;
+use crate::history::value::intern::ValueId;
+use crate::model::built_in::{Model, NilRead};
 use crate::model::cause::{Case, Diagnosed, ProvenCause};
 use crate::model::problem::{Algorithms, Specialised};
 use crate::model::{
-    Call, Model, ModelError, NilRead, Part, Specification, malformed_argument_error,
-    malformed_result_error, split_by_key, unknown_function_error,
+    Call, ModelError, Part, Specification, malformed_argument_error, malformed_result_error,
+    split_by_key, unknown_function_error,
 };
+use RegisterOperation::{Cas, CasMismatch, Read, ReadUnknown, Write};
 
 /// A register, with or without compare-and-set.
 #[derive(Clone, Debug)]
-#[doc(hidden)]
-pub struct CasRegister {
+pub(crate) struct CasRegister {
     initial: ValueId,
     initial_value: Value,
     nil: NilRead,
@@ -24,8 +27,7 @@ pub struct CasRegister {
 
 /// An operation on a register.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[doc(hidden)]
-pub enum RegisterOperation {
+pub(crate) enum RegisterOperation {
     /// A read that returned this value.
     Read(ValueId),
     /// A write of this value.
@@ -37,8 +39,6 @@ pub enum RegisterOperation {
     /// A read whose result is unknown.
     ReadUnknown,
 }
-
-use RegisterOperation::{Cas, CasMismatch, Read, ReadUnknown, Write};
 
 impl RegisterOperation {
     /// Returns the value that the operation writes, or `None` if it leaves the register unchanged.

@@ -10,16 +10,17 @@ use std::hash::Hash;
 use rustc_hash::FxHashSet;
 
 use super::container_items::{Items, RemovalOrder};
-use crate::history::{History, NEVER, Operation, Outcome, ValueId};
+use crate::history::operation::{History, NEVER, Operation, Outcome};
+use crate::history::value::intern::ValueId;
 use crate::model::problem::{Algorithms, Specialised};
 use crate::model::{
     Call, ModelError, Part, Specification, malformed_argument_error, malformed_result_error,
     split_by_key, unknown_function_error,
 };
+use ContainerOperation::{Put, Take, TakeNothing, TakeUnknown};
 
 /// The removal order of a container, such as FIFO or LIFO.
-#[doc(hidden)]
-pub trait Discipline: Clone + Debug + Send + Sync + Sized + 'static {
+pub(crate) trait Discipline: Clone + Debug + Send + Sync + Sized + 'static {
     /// Type of the stored items.
     type Item: Copy + Eq + Hash + Debug + Send + Sync;
     /// The name of the model.
@@ -56,13 +57,11 @@ pub trait Discipline: Clone + Debug + Send + Sync + Sized + 'static {
 
 /// Sequential specification of a queue, stack or priority queue, whose removal order is `D`.
 #[derive(Clone, Copy, Debug, Default)]
-#[doc(hidden)]
-pub struct Container<D>(pub(crate) D);
+pub(crate) struct Container<D>(pub(crate) D);
 
 /// An operation on a container.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[doc(hidden)]
-pub enum ContainerOperation<T> {
+pub(crate) enum ContainerOperation<T> {
     /// Inserted this item.
     Put(T),
     /// Removed this item, which must have been next.
@@ -72,8 +71,6 @@ pub enum ContainerOperation<T> {
     /// An indeterminate removal, which may have removed the next item.
     TakeUnknown,
 }
-
-use ContainerOperation::{Put, Take, TakeNothing, TakeUnknown};
 
 pub(crate) fn decode_parts<D: Discipline>(
     history: &History,

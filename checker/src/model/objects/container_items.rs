@@ -1,10 +1,10 @@
 //! What a [`Discipline`] exchanges with the engines for containers.
 
-use crate::model::Discipline;
+use crate::model::objects::container::Discipline;
 
 /// The item that a container returns next.
 #[derive(Clone, Copy, Debug)]
-pub enum RemovalOrder<T> {
+pub(crate) enum RemovalOrder<T> {
     /// The item that was inserted first.
     Oldest,
     /// The item that was inserted last.
@@ -41,7 +41,7 @@ pub(crate) struct EmptyRemoval {
 
 /// The history of a queue or stack, grouped by item, with indeterminate operations resolved.
 #[derive(Debug)]
-pub struct Items<T> {
+pub(crate) struct Items<T> {
     /// The items, in the order in which their insertions were invoked.
     pub(crate) list: Vec<Item<T>>,
     /// Dequeues or pops that found the container empty, in invocation order.

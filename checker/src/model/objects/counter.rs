@@ -17,22 +17,22 @@
 
 use rustc_hash::FxHashSet;
 
-use crate::history::{History, NEVER, Operation, Outcome, Value};
+use crate::history::operation::{History, NEVER, Operation, Outcome};
+use crate::history::value::Value;
 use crate::model::problem::{Algorithms, Specialised};
 use crate::model::{
     Call, IsPast, ModelError, Part, Specification, decode_part, group_by_key,
     malformed_argument_error, malformed_result_error, unknown_function_error,
 };
+use CounterOperation::{Add, AddAndTell, Read};
 
 /// Sequential specification of a counter.
 #[derive(Clone, Copy, Debug, Default)]
-#[doc(hidden)]
-pub struct Counter;
+pub(crate) struct Counter;
 
 /// An operation on a counter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[doc(hidden)]
-pub enum CounterOperation {
+pub(crate) enum CounterOperation {
     /// Added this amount.
     Add(i128),
     /// An addition of a non-zero amount that returned the counter's value.
@@ -46,12 +46,9 @@ pub enum CounterOperation {
     Read(i128),
 }
 
-use CounterOperation::{Add, AddAndTell, Read};
-
 /// State of a counter.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-#[doc(hidden)]
-pub struct Sum {
+pub(crate) struct Sum {
     /// Current value of the counter. An `i128` cannot overflow for any history of 64-bit amounts
     /// that fits in memory.
     pub sum: i128,
@@ -62,8 +59,7 @@ pub struct Sum {
 
 /// The sum that an addition returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[doc(hidden)]
-pub enum ReturnedSum {
+pub(crate) enum ReturnedSum {
     /// The sum before the addition, as with `fetch_add`.
     Before,
     /// The sum after the addition, as with Redis's `INCR`.

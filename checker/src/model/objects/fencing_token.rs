@@ -8,7 +8,8 @@
 //! The token is an integer. This model checks only that tokens increase, and ignores `release`.
 //! Use the `owner-lock` model to check mutual exclusion.
 
-use crate::history::{History, Operation, Outcome, Value};
+use crate::history::operation::{History, NEVER, Operation, Outcome};
+use crate::history::value::Value;
 use crate::model::problem::{Algorithms, Specialised};
 use crate::model::{
     ModelError, Part, Specification, decode_part, group_by_key, malformed_result_error,
@@ -17,13 +18,11 @@ use crate::model::{
 
 /// Specification of a fencing token generator.
 #[derive(Clone, Copy, Debug, Default)]
-#[doc(hidden)]
-pub struct FencingToken;
+pub(crate) struct FencingToken;
 
 /// A successful `acquire` and the token that it returned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[doc(hidden)]
-pub struct Acquired(pub i64);
+pub(crate) struct Acquired(pub i64);
 
 pub(crate) fn decode_parts(history: &History) -> Result<Vec<Part<FencingToken>>, ModelError> {
     group_by_key(history)
@@ -74,7 +73,7 @@ impl Specification for FencingToken {
     }
 
     fn unneeded(&self, calls: &[crate::model::Call<Acquired>]) -> Vec<bool> {
-        calls.iter().map(|call| call.ret == crate::history::NEVER).collect()
+        calls.iter().map(|call| call.ret == NEVER).collect()
     }
 
     fn describe(&self, _history: &History, last: &Option<i64>) -> String {

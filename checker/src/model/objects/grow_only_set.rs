@@ -15,30 +15,28 @@ use std::sync::Arc;
 
 use rustc_hash::FxHashSet;
 
-use crate::history::{History, NEVER, Operation, Outcome, ValueId};
+use crate::history::operation::{History, NEVER, Operation, Outcome};
+use crate::history::value::intern::ValueId;
 use crate::model::cause::{Case, Diagnosed, ProvenCause};
 use crate::model::problem::{Algorithms, Specialised};
 use crate::model::{
     Call, ModelError, Part, Specification, decode_part, group_by_key, malformed_result_error,
     unknown_function_error,
 };
+use GrowOnlySetOperation::{Add, Read};
 
 /// Specification of a grow-only set.
 #[derive(Clone, Copy, Debug, Default)]
-#[doc(hidden)]
-pub struct GrowOnlySet;
+pub(crate) struct GrowOnlySet;
 
 /// An operation on the set.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-#[doc(hidden)]
-pub enum GrowOnlySetOperation {
+pub(crate) enum GrowOnlySetOperation {
     /// Added this element if it was not already present.
     Add(ValueId),
     /// A read that returned exactly these elements, sorted. A read with duplicates is never legal.
     Read(Arc<[ValueId]>),
 }
-
-use GrowOnlySetOperation::{Add, Read};
 
 pub(crate) fn decode_parts(history: &History) -> Result<Vec<Part<GrowOnlySet>>, ModelError> {
     group_by_key(history)

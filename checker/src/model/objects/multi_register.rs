@@ -8,18 +8,21 @@
 use indexmap::IndexMap;
 use rustc_hash::{FxBuildHasher, FxHashMap, FxHashSet};
 
-use crate::history::{History, NEVER, Operation, Outcome, Value, ValueId};
+use crate::history::operation::{History, NEVER, Operation, Outcome};
+use crate::history::value::Value;
+use crate::history::value::intern::ValueId;
+use crate::model::built_in::NilRead;
 use crate::model::cause::{Case, Diagnosed, ProvenCause};
 use crate::model::problem::{Algorithms, Specialised};
 use crate::model::{
-    Accesses, Call, ModelError, NilRead, Part, Specification, decode_part, group_by_key,
+    Accesses, Call, ModelError, Part, Specification, decode_part, group_by_key,
     malformed_argument_error, malformed_result_error, unknown_function_error,
 };
+use MicroOperation::{Read, Write};
 
 /// Specification of a set of registers with atomic transactions.
 #[derive(Clone, Debug)]
-#[doc(hidden)]
-pub struct MultiRegister {
+pub(crate) struct MultiRegister {
     registers: Vec<ValueId>,
     pub(crate) initial: Vec<ValueId>,
     initial_values: Vec<Value>,
@@ -28,15 +31,12 @@ pub struct MultiRegister {
 /// One read or write within a transaction. Registers are identified by their index in the
 /// specification.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[doc(hidden)]
-pub enum MicroOperation {
+pub(crate) enum MicroOperation {
     /// A read of this register that returned this value.
     Read(u32, ValueId),
     /// A write of this value to this register.
     Write(u32, ValueId),
 }
-
-use MicroOperation::{Read, Write};
 
 /// The content of a register that satisfies every read. It is the last id of an interned value, which
 /// no history that fits in memory reaches.

@@ -1,7 +1,7 @@
 //! Mutex model with `acquire` and `release`. As in Knossos, the holder is not tracked: any process
 //! may release a held mutex.
 
-use crate::history::History;
+use crate::history::operation::History;
 use crate::model::cause::{Case, Diagnosed, ProvenCause};
 use crate::model::problem::{Algorithms, Specialised};
 use crate::model::{
@@ -10,13 +10,11 @@ use crate::model::{
 
 /// Specification of a mutex without an owner.
 #[derive(Clone, Copy, Debug, Default)]
-#[doc(hidden)]
-pub struct Mutex;
+pub(crate) struct Mutex;
 
 /// An operation on a mutex.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[doc(hidden)]
-pub enum MutexOperation {
+pub(crate) enum MutexOperation {
     /// Acquired the mutex, which must have been free.
     Acquire,
     /// Released the mutex, which must have been held.

@@ -15,21 +15,20 @@
 //! become free at any later time, or never. To check leases with this model, record each expiry
 //! as an indeterminate (`info`) `release`.
 
-use crate::history::{History, Operation, Outcome};
+use crate::history::operation::{History, Operation, Outcome};
 use crate::model::problem::{Algorithms, Specialised};
 use crate::model::{
     ModelError, Part, Specification, decode_part, group_by_key, unknown_function_error,
 };
+use OwnerLockOperation::{Acquire, Release, Renew};
 
 /// Specification of a lock that tracks its holder.
 #[derive(Clone, Copy, Debug, Default)]
-#[doc(hidden)]
-pub struct OwnerLock;
+pub(crate) struct OwnerLock;
 
 /// An operation on the lock, with the process that performed it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[doc(hidden)]
-pub enum OwnerLockOperation {
+pub(crate) enum OwnerLockOperation {
     /// Acquired the lock, which must have been free.
     Acquire(u64),
     /// Renewed the lock, which the process must have held.
@@ -37,8 +36,6 @@ pub enum OwnerLockOperation {
     /// Released the lock, which the process must have held.
     Release(u64),
 }
-
-use OwnerLockOperation::{Acquire, Release, Renew};
 
 impl OwnerLockOperation {
     /// Returns the process that performed the operation.

@@ -15,12 +15,12 @@ use std::cmp::Ordering;
 use std::collections::VecDeque;
 
 use super::container_items::{Items, Ordered, RemovalOrder};
-use crate::history::{History, ValueId};
-use crate::model::Discipline;
+use crate::history::operation::History;
+use crate::history::value::intern::ValueId;
+use crate::model::objects::container::Discipline;
 
 /// The removal order of a priority queue.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-#[doc(hidden)]
 pub enum Priority {
     /// The smallest integer is removed first.
     #[default]

@@ -12,13 +12,13 @@
 use std::collections::VecDeque;
 
 use super::container_items::{Items, Ordered, RemovalOrder};
-use crate::history::{History, ValueId};
-use crate::model::Discipline;
+use crate::history::operation::History;
+use crate::history::value::intern::ValueId;
+use crate::model::objects::container::Discipline;
 
 /// First-in, first-out [`Discipline`] of a queue.
 #[derive(Clone, Copy, Debug, Default)]
-#[doc(hidden)]
-pub struct Fifo;
+pub(crate) struct Fifo;
 
 impl Discipline for Fifo {
     type Item = ValueId;

@@ -15,22 +15,23 @@
 use indexmap::IndexMap;
 use rustc_hash::FxBuildHasher;
 
-use crate::history::{History, NEVER, OpId, Operation, Outcome, Value, ValueId};
+use crate::history::operation::{History, NEVER, OpId, Operation, Outcome};
+use crate::history::value::Value;
+use crate::history::value::intern::ValueId;
 use crate::model::problem::{Algorithms, Specialised};
 use crate::model::{
     Call, ModelError, Part, Specification, decode_part, malformed_result_error,
     unknown_function_error,
 };
+use SetOperation::{Changed, Found, Made};
 
 /// Specification of one element's membership in a set.
 #[derive(Clone, Copy, Debug, Default)]
-#[doc(hidden)]
-pub struct Set;
+pub(crate) struct Set;
 
 /// An operation on one element.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[doc(hidden)]
-pub enum SetOperation {
+pub(crate) enum SetOperation {
     /// An operation that only observed whether the element is present: a `contains`, or an `add` or
     /// `remove` that changed nothing.
     Found(bool),
@@ -39,8 +40,6 @@ pub enum SetOperation {
     /// An `add` (`true`) or `remove` (`false`) that did not report whether it changed the set.
     Made(bool),
 }
-
-use SetOperation::{Changed, Found, Made};
 
 impl SetOperation {
     /// Returns whether the element is present after the operation, or `None` if the operation is

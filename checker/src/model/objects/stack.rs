@@ -12,13 +12,13 @@
 use std::collections::VecDeque;
 
 use super::container_items::{Items, Ordered, RemovalOrder};
-use crate::history::{History, ValueId};
-use crate::model::Discipline;
+use crate::history::operation::History;
+use crate::history::value::intern::ValueId;
+use crate::model::objects::container::Discipline;
 
 /// Last-in, first-out [`Discipline`] of a stack.
 #[derive(Clone, Copy, Debug, Default)]
-#[doc(hidden)]
-pub struct Lifo;
+pub(crate) struct Lifo;
 
 impl Discipline for Lifo {
     type Item = ValueId;

@@ -8,9 +8,9 @@
 
 use super::jagged_array::JaggedArray;
 use crate::transactions::input::history::NEVER;
+use crate::transactions::level::{Isolation, Level, Order};
 use crate::transactions::order::time_estimates::{self, TimeInterval};
 use crate::transactions::versions::indexed_history::{IndexedHistory, NONE};
-use crate::transactions::{Isolation, Level, Order};
 
 /// Maps each transaction to the graph nodes of its snapshot and commit events. Whether these are
 /// one node or two depends on the isolation level.

@@ -10,10 +10,9 @@ use std::collections::BinaryHeap;
 
 use super::dependency_graph::EventLayout;
 use super::jagged_array::JaggedArray;
-use crate::engines::Budget;
-use crate::linearizability::Resource;
-use crate::transactions::Order;
+use crate::model::budget::{Budget, Resource};
 use crate::transactions::input::history::NEVER;
+use crate::transactions::level::Order;
 use crate::transactions::order::time_estimates::{self, SortedGraph, TimeInterval};
 use crate::transactions::versions::indexed_history::{IndexedHistory, NONE};
 

@@ -12,11 +12,11 @@ use super::dependency_graph::{DependencyGraph, EdgeReason, EventLayout, VersionO
 use super::graph_algorithms::topological_sort;
 use super::jagged_array::JaggedArray;
 use super::reachability::TransactionChains;
-use crate::engines::Budget;
+use crate::model::budget::Budget;
 use crate::transactions::order::order_search::StopReason;
+use crate::transactions::report::{Limit, Options};
 use crate::transactions::versions::indexed_history::{IndexedHistory, NONE};
 use crate::transactions::versions::version_groups::{VersionGroups, chain_bit};
-use crate::transactions::{Limit, Options};
 
 /// The error returned when the edges form a cycle.
 #[derive(Debug)]

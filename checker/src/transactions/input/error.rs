@@ -1,6 +1,8 @@
 //! Errors from reading a history of transactions.
 
-use crate::history::{LoadError, Place, Value};
+use crate::history::operation::Place;
+use crate::history::read::LoadError;
+use crate::history::value::Value;
 
 /// An error from reading transactions from a file.
 #[derive(Debug, thiserror::Error)]
@@ -22,7 +24,6 @@ pub enum TransactionsError {
 /// The reason why a history cannot be checked as a history of transactions.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
-#[doc(hidden)]
 pub enum InvalidHistory {
     /// The history contains no transactions.
     #[error("the history contains no transactions; was anything recorded?")]

@@ -7,11 +7,12 @@ use std::fmt;
 
 use rustc_hash::FxHashMap;
 
-use crate::history::{Outcome, Value};
+use crate::history::operation::Outcome;
+use crate::history::value::Value;
+use crate::transactions::level::{Isolation, Level};
 use crate::transactions::versions::predicate_reads::{KeyRead, PredicateRead};
 use crate::transactions::versions::repeated_appends::RepeatedElement;
 use crate::transactions::versions::write_index::WriteIndex;
-use crate::transactions::{Isolation, Level};
 
 /// Sentinel completion position for an indeterminate transaction, which may take effect at any
 /// later time.
@@ -19,7 +20,7 @@ pub(crate) const NEVER: u32 = u32::MAX;
 
 /// A recorded history of transactions.
 ///
-/// Read one with [`read_file`](crate::transactions::read_file), or convert an already loaded history with
+/// Read one with [`read_file`](super::read::read_file), or convert an already loaded history with
 /// [`History::from_operations`].
 #[derive(Clone, Debug, Default)]
 pub struct History {
@@ -205,7 +206,7 @@ impl Interner {
 
 impl History {
     /// Returns whether any transaction appends to a list.
-    pub fn appends(&self) -> bool {
+    pub(crate) fn appends(&self) -> bool {
         self.ops.iter().any(|op| op.kind == OpKind::Append)
     }
 
@@ -215,19 +216,13 @@ impl History {
     }
 
     /// Returns whether the history has no transactions.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.txns.is_empty()
     }
 
     /// Returns the total number of operations in all transactions.
-    pub fn operations(&self) -> usize {
+    pub(crate) fn operations(&self) -> usize {
         self.ops.len()
-    }
-
-    /// Returns whether the real-time order of the transactions is known. Levels such as strict
-    /// serializability cannot be decided without it.
-    pub fn has_real_time(&self) -> bool {
-        self.has_real_time
     }
 
     /// Returns whether a committed transaction has a predicate read.
@@ -266,7 +261,7 @@ impl History {
     }
 
     /// Returns the keys that were set before the first transaction, with their values.
-    pub fn initial_state(&self) -> impl Iterator<Item = (&Value, Value)> {
+    pub(crate) fn initial_state(&self) -> impl Iterator<Item = (&Value, Value)> {
         self.initial.keys().map(|key| (self.keys.get(*key), self.initial(*key)))
     }
 
@@ -284,7 +279,6 @@ impl History {
 
 /// A view of one transaction of a [`History`].
 #[derive(Clone, Copy, Debug)]
-#[doc(hidden)]
 pub struct Transaction<'a> {
     history: &'a History,
     id: u32,
@@ -308,13 +302,13 @@ impl<'a> Transaction<'a> {
     }
 
     /// Returns the position of the transaction in [`History::transactions`].
-    pub fn index(self) -> usize {
+    pub(crate) fn index(self) -> usize {
         self.id as usize
     }
 
     /// Returns the line of the completion, or of the invocation if there is no completion. Returns
     /// 0 if the history was not read from a file.
-    pub fn line(self) -> u32 {
+    pub(crate) fn line(self) -> u32 {
         self.txn_record().line
     }
 

@@ -11,7 +11,8 @@ use rustc_hash::{FxBuildHasher, FxHashMap, FxHashSet};
 use super::error::InvalidHistory;
 use super::history::{Datum, History, LongestListRead, NEVER, Op, OpKind, Txn};
 use super::set_rewrite;
-use crate::history::{Outcome, Value};
+use crate::history::operation::Outcome;
+use crate::history::value::Value;
 use crate::transactions::versions::write_index::WriteIndex;
 use crate::transactions::versions::{predicate_reads, repeated_appends, reported_versions};
 

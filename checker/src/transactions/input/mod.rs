@@ -2,7 +2,7 @@
 
 pub(crate) mod error;
 pub(crate) mod fast_parser;
-pub(crate) mod history;
+pub mod history;
 pub(crate) mod history_builder;
-pub(crate) mod read;
-pub(crate) mod set_rewrite;
+pub mod read;
+mod set_rewrite;

@@ -12,9 +12,11 @@ use super::error::{InvalidHistory, TransactionsError};
 use super::fast_parser::{FastParser, Scanned};
 use super::history::{History, Op, OpKind};
 use super::history_builder::{HistoryBuilder, parse_int, quoted_int};
-use crate::history::{
-    self, MAX_OUTLINED_LINE, OpId, Outcome, Place, ReadOptions, Value, ValueId, load_reader,
-};
+use crate::history::operation::{self, OpId, Operation, Outcome, Place};
+use crate::history::outline::MAX_OUTLINED_LINE;
+use crate::history::read::{ReadOptions, load_file, load_reader};
+use crate::history::value::Value;
+use crate::history::value::intern::ValueId;
 use crate::transactions::versions::predicate_reads::PredicateRead;
 
 /// Reads the transactions of a file.
@@ -24,17 +26,9 @@ use crate::transactions::versions::predicate_reads::PredicateRead;
 /// `r(key,value,session,transaction)` and `w(…)`, in which 0 is the initial value and transaction
 /// -1 is an aborted transaction.
 ///
-/// ```no_run
-/// use rashomon_checker::transactions::{Options, check, read_file};
-///
-/// let history = read_file("history.edn".as_ref())?;
-/// println!("{}", check(&history, &Options::default()));
-/// # Ok::<(), rashomon_checker::transactions::TransactionsError>(())
-/// ```
-///
 /// # Errors
 ///
-/// Returns [`TransactionsError`] if the file cannot be read, is malformed, or contains anything
+/// Returns `TransactionsError` if the file cannot be read, is malformed, or contains anything
 /// other than transactions. The error names the line.
 pub fn read_file(path: &Path) -> Result<History, TransactionsError> {
     let name = path.display().to_string();
@@ -47,7 +41,7 @@ pub fn read_file(path: &Path) -> Result<History, TransactionsError> {
         Some(Ok(bytes)) => with_file_name(&name, read_compact_text(&bytes)),
         _ => with_file_name(
             &name,
-            convert_to_transactions(&history::load_file(path, UNKEYED_READ_OPTIONS)?.history),
+            convert_to_transactions(&load_file(path, UNKEYED_READ_OPTIONS)?.history),
         ),
     }
 }
@@ -56,8 +50,7 @@ pub fn read_file(path: &Path) -> Result<History, TransactionsError> {
 /// the file needs the general parser or contains no transactions.
 ///
 /// The result omits the events of named processes, such as recorded crashes. To get a verdict that
-/// includes them, use [`Spec::check_file`](crate::Spec::check_file).
-#[doc(hidden)]
+/// includes them, use [`Spec::check_file`](crate::verdict::spec::Spec::check_file).
 pub fn scan_file(path: &Path) -> Option<History> {
     scan(path).map(|scanned| scanned.transactions)
 }
@@ -101,7 +94,6 @@ fn read_with_fast_parser(mut file: impl Read, name: &str) -> Option<Scanned> {
 /// # Errors
 ///
 /// Same as [`read_file`].
-#[doc(hidden)]
 pub fn read_bytes(bytes: &[u8], name: &str) -> Result<History, TransactionsError> {
     if is_compact_text(bytes) {
         return with_file_name(name, read_compact_text(bytes));
@@ -127,16 +119,16 @@ impl History {
     ///
     /// Returns [`InvalidHistory`] if an operation is not a transaction, if a completion lists
     /// different reads and writes than its invocation, or if an element is added to a set twice.
-    pub fn from_operations(history: &history::History) -> Result<Self, InvalidHistory> {
+    pub fn from_operations(history: &operation::History) -> Result<Self, InvalidHistory> {
         convert_to_transactions(history)
     }
 
     /// Returns whether `history` consists of transactions, that is, whether the value of its first
     /// non-empty operation is a list of micro-operations. An `init` operation sets the initial
     /// state and is skipped.
-    pub fn is_transactional(history: &history::History) -> bool {
+    pub fn is_transactional(history: &operation::History) -> bool {
         let mut builder = HistoryBuilder::default();
-        let does_something = |operation: &history::Operation<'_>| {
+        let does_something = |operation: &Operation<'_>| {
             let is_empty = operation.input().as_list().is_some_and(<[Value]>::is_empty);
             operation.f() != "init" && !is_empty
         };
@@ -148,22 +140,21 @@ impl History {
 }
 
 /// Finds the operation of `history` that completed on `line`, or was invoked there if it has no
-/// completion. This maps a [`Transaction::line`](crate::transactions::Transaction::line) back to an operation.
-#[doc(hidden)]
-pub fn operation_at(history: &history::History, line: u32) -> Option<OpId> {
+/// completion. This maps a [`Transaction::line`](super::history::Transaction::line) back to an operation.
+pub(crate) fn operation_at(history: &operation::History, line: u32) -> Option<OpId> {
     history.operations().find(|it| transaction_line(*it) == line).map(|operation| operation.id())
 }
 
 /// Finds the operation of `history` that is the transaction at `index` of `transactions`. Unlike
 /// [`operation_at`], it tells apart transactions on the same line, as merged files have.
 pub(crate) fn operation_of(
-    history: &history::History,
+    history: &operation::History,
     transactions: &History,
     index: usize,
 ) -> Option<OpId> {
     let line = transactions.txns.get(index)?.line;
     let earlier = transactions.txns[..index].iter().filter(|txn| txn.line == line).count();
-    let is_init = |it: &history::Operation<'_>| it.f() == "init" && it.outcome() == Outcome::Ok;
+    let is_init = |it: &Operation<'_>| it.f() == "init" && it.outcome() == Outcome::Ok;
     let on_line = history.operations().filter(|it| transaction_line(*it) == line && !is_init(it));
     let mut on_line = Vec::from_iter(on_line);
     crate::common::sort::by_key(&mut on_line, |operation| {
@@ -172,13 +163,13 @@ pub(crate) fn operation_of(
     on_line.get(earlier).map(|operation| operation.id())
 }
 
-fn transaction_line(operation: history::Operation<'_>) -> u32 {
+fn transaction_line(operation: Operation<'_>) -> u32 {
     operation.return_place().unwrap_or_else(|| operation.call_place()).effective_line()
 }
 
 /// Returns the operations `ids` of `history`, and all others that read or write one of their keys.
 pub(crate) fn operations_sharing_keys(
-    history: &history::History,
+    history: &operation::History,
     transactions: &History,
     ids: &[OpId],
 ) -> Vec<OpId> {
@@ -199,7 +190,7 @@ enum EventKind {
     Completion,
 }
 
-fn convert_to_transactions(history: &history::History) -> Result<History, InvalidHistory> {
+fn convert_to_transactions(history: &operation::History) -> Result<History, InvalidHistory> {
     let mut events = Vec::with_capacity(2 * history.len());
     for operation in history.operations().filter(|it| !is_repeated_init(history, *it)) {
         events.push((operation.call_place().event, EventKind::Invocation, operation.id()));
@@ -258,19 +249,17 @@ fn convert_to_transactions(history: &history::History) -> Result<History, Invali
 
 /// Returns whether `operation` is an unsuccessful attempt at an `init`, for which another attempt
 /// stands: one that succeeded, or else the first that may have.
-fn is_repeated_init(history: &history::History, operation: history::Operation<'_>) -> bool {
-    let rank = |it: history::Operation<'_>| {
-        (it.outcome() != Outcome::Ok, it.outcome() == Outcome::Fail, it.call())
-    };
-    let is_same =
-        |it: &history::Operation<'_>| it.f() == "init" && it.input_id() == operation.input_id();
+fn is_repeated_init(history: &operation::History, operation: Operation<'_>) -> bool {
+    let rank =
+        |it: Operation<'_>| (it.outcome() != Outcome::Ok, it.outcome() == Outcome::Fail, it.call());
+    let is_same = |it: &Operation<'_>| it.f() == "init" && it.input_id() == operation.input_id();
     operation.f() == "init"
         && operation.outcome() != Outcome::Ok
         && history.operations().filter(is_same).any(|it| rank(it) < rank(operation))
 }
 
 /// Returns the integers that some step uses in quotes as its key.
-fn quoted_keys(history: &history::History) -> FxHashSet<i64> {
+fn quoted_keys(history: &operation::History) -> FxHashSet<i64> {
     let values = history.values();
     let steps = history.operations().flat_map(|it| values.items(it.input_id()).unwrap_or_default());
     steps.filter_map(|step| quoted_int(values.atom(*values.items(*step)?.get(1)?)?)).collect()
@@ -314,7 +303,7 @@ fn record_predicate_read(
 /// Parses `value` as a list of `[f key value]` micro-operations, and adds them to the current
 /// transaction. Returns `false` if `value` has another form.
 fn record_operations(
-    history: &history::History,
+    history: &operation::History,
     value: ValueId,
     is_ok: bool,
     builder: &mut HistoryBuilder,

@@ -8,7 +8,7 @@ use indexmap::IndexMap;
 use rustc_hash::{FxBuildHasher, FxHashMap};
 
 use super::history::{Datum, History, LongestListRead, Op, OpKind};
-use crate::history::Value;
+use crate::history::value::Value;
 
 /// Maps each element of a set to the key of the register that represents the element.
 type RegisterByElement = IndexMap<Datum, u32, FxBuildHasher>;

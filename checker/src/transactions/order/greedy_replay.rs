@@ -8,7 +8,7 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-use crate::engines::Budget;
+use crate::model::budget::Budget;
 use crate::transactions::graph::dependency_graph::EventLayout;
 use crate::transactions::graph::jagged_array::JaggedArray;
 use crate::transactions::versions::indexed_history::{IndexedHistory, NONE};

@@ -10,15 +10,15 @@ use std::collections::BinaryHeap;
 
 use super::order_search::{SearchOutcome, StopReason};
 use super::time_estimates::SortedGraph;
-use crate::engines::Budget;
+use crate::model::budget::Budget;
 use crate::transactions::graph::dependency_graph::{
     DependencyGraph, EdgeReason, VersionOrderEvidence,
 };
 use crate::transactions::graph::reachability::{TransactionChains, VectorClocks};
 use crate::transactions::graph::saturation::{Checkpoint, CycleFound, DependencyInference};
+use crate::transactions::report::{Limit, Options};
 use crate::transactions::versions::indexed_history::{IndexedHistory, NONE};
 use crate::transactions::versions::version_groups::VersionGroups;
-use crate::transactions::{Limit, Options};
 
 /// Decides whether a valid order exists, by inferring dependency edges and backtracking over the
 /// unknown write orders.

@@ -11,15 +11,15 @@ use std::ops::Range;
 use super::greedy_replay::replay_greedily;
 use super::inference_search::search_by_inference;
 use super::time_estimates::SortedGraph;
-use crate::engines::Budget;
-use crate::linearizability::Resource;
+use crate::model::budget::{Budget, Resource};
 use crate::transactions::graph::dependency_graph::{DependencyGraph, EdgeReason};
 use crate::transactions::graph::graph_algorithms::{topological_sort, topological_sort_preferring};
 use crate::transactions::graph::jagged_array::JaggedArray;
+use crate::transactions::level::{Isolation, Level, Order};
+use crate::transactions::report::{Limit, Options};
 use crate::transactions::solver::OrderSolver;
 use crate::transactions::versions::ambiguous_reads::Refutation;
 use crate::transactions::versions::indexed_history::IndexedHistory;
-use crate::transactions::{Isolation, Level, Limit, Options, Order};
 
 /// The result of the search for one isolation level.
 #[derive(Debug)]

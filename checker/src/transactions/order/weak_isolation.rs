@@ -16,7 +16,7 @@ use rustc_hash::FxHashMap;
 use super::causal_repair::{CausalOrderOutcome, repair_order};
 use super::order_search::StopReason;
 use super::time_estimates::SortedGraph;
-use crate::engines::Budget;
+use crate::model::budget::Budget;
 use crate::transactions::graph::dependency_graph::{
     DependencyGraph, EdgeReason, VersionOrderEvidence,
 };
@@ -26,8 +26,9 @@ use crate::transactions::graph::graph_algorithms::{
 use crate::transactions::graph::jagged_array::JaggedArray;
 use crate::transactions::graph::reachability::{TransactionChains, VectorClocks};
 use crate::transactions::input::history::NEVER;
+use crate::transactions::level::{Isolation, Level, Order};
+use crate::transactions::report::Options;
 use crate::transactions::versions::indexed_history::{IndexedHistory, NONE};
-use crate::transactions::{Isolation, Level, Options, Order};
 
 /// Adds to `dependencies` the edges that read committed, read atomic or causal consistency implies.
 ///

@@ -6,16 +6,17 @@
 //! causal past of the second. From causal consistency up, it is then visible to the second in every
 //! valid execution, exactly as under real-time order.
 
-use crate::engines::Budget;
+use crate::model::budget::Budget;
 use crate::transactions::graph::dependency_graph::DependencyGraph;
 use crate::transactions::graph::graph_algorithms::topological_sort;
 use crate::transactions::graph::jagged_array::JaggedArray;
 use crate::transactions::graph::reachability::{TransactionChains, VectorClocks};
 use crate::transactions::input::history::NEVER;
+use crate::transactions::level::{Isolation, Level, Order};
 use crate::transactions::order::time_estimates::{SortedGraph, TimeInterval};
 use crate::transactions::order::weak_isolation::visibility_graph;
+use crate::transactions::report::Options;
 use crate::transactions::versions::indexed_history::IndexedHistory;
-use crate::transactions::{Isolation, Level, Options, Order};
 
 /// Maximum number of sessions. Each costs one entry in the vector clock of every transaction.
 const MAX_SESSIONS: usize = 256;

@@ -21,21 +21,21 @@ mod logical_times;
 mod replay;
 mod visibility;
 
-use candidates::Candidates;
-use event_order::EventOrder;
-use learning::{Failure, Solver};
-use replay::{Read, Replay};
-
 use super::graph::dependency_graph::DependencyGraph;
 use super::graph::graph_algorithms::{topological_sort, topological_sort_by_priority};
 use super::graph::jagged_array::JaggedArray;
 use super::input::history::NEVER;
+use super::level::{Isolation, Order};
 use super::order::order_search::{SearchOutcome, StopReason};
 use super::order::time_estimates::{self, SortedGraph, TimeInterval};
+use super::report::{Limit, Options};
 use super::versions::ambiguous_reads::Refutation;
 use super::versions::indexed_history::{IndexedHistory, NONE};
-use super::{Isolation, Limit, Options, Order};
-use crate::engines::Budget;
+use crate::model::budget::Budget;
+use candidates::Candidates;
+use event_order::EventOrder;
+use learning::{Failure, Solver};
+use replay::{Read, Replay};
 
 /// How much earlier than recorded a transaction may start, in average transaction durations. Drafts
 /// with estimated times try each value in turn.

@@ -9,9 +9,9 @@ use super::candidates::Candidates;
 use super::clause::{Basis, Clause, Literal, Precedence};
 use super::event_order::EventOrder;
 use super::visibility::CausalPast;
-use crate::history::Value;
-use crate::transactions::Isolation;
+use crate::history::value::Value;
 use crate::transactions::graph::dependency_graph::EventLayout;
+use crate::transactions::level::Isolation;
 use crate::transactions::versions::indexed_history::{IndexedHistory, NONE};
 
 /// A read of a key that its transaction has not written before.

@@ -15,9 +15,9 @@ use super::replay::{Read, Replay};
 use crate::transactions::graph::dependency_graph::{DependencyGraph, EventLayout};
 use crate::transactions::graph::jagged_array::JaggedArray;
 use crate::transactions::input::history::NEVER;
+use crate::transactions::level::{Isolation, Order};
 use crate::transactions::order::weak_isolation::observed_versions;
 use crate::transactions::versions::indexed_history::{IndexedHistory, NONE};
-use crate::transactions::{Isolation, Order};
 
 /// Number of recent versions among which a version for an ambiguous read is sought first.
 const RECENT_VERSIONS: usize = 8;

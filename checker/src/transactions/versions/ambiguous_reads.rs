@@ -9,9 +9,11 @@ use rustc_hash::FxHashMap;
 
 use super::indexed_history::{IndexedHistory, NONE};
 use super::predicate_reads::Source;
-use crate::history::Value;
-use crate::transactions::violation::ViolationParticipants;
-use crate::transactions::{Anomaly, History, Isolation, Level, Violation};
+use crate::history::value::Value;
+use crate::transactions::anomaly::Anomaly;
+use crate::transactions::input::history::History;
+use crate::transactions::level::{Isolation, Level};
+use crate::transactions::violation::{Violation, ViolationParticipants};
 
 /// A read that several versions can explain.
 #[derive(Clone, Copy, Debug)]

@@ -12,10 +12,11 @@ use super::predicate_reads::{KeyRead, Source};
 use super::reported_versions;
 use super::version_numbers::VersionsBuilder;
 use super::write_index::IndexedWrite;
-use crate::history::Outcome;
+use crate::history::operation::Outcome;
+use crate::transactions::anomaly::Anomaly;
 use crate::transactions::graph::jagged_array::JaggedArray;
 use crate::transactions::input::history::{Datum, History, Op, OpKind};
-use crate::transactions::{Anomaly, Isolation};
+use crate::transactions::level::Isolation;
 
 pub(crate) const NONE: u32 = u32::MAX;
 
@@ -285,7 +286,7 @@ impl<'a> IndexedHistory<'a> {
     }
 
     /// Returns the total number of transactions, reads and writes. Work limits
-    /// ([`Budget`](crate::engines::Budget)) scale with this number.
+    /// ([`Budget`](crate::model::budget::Budget)) scale with this number.
     pub(crate) fn total_size(&self) -> usize {
         self.txn_count() + self.reads.len() + self.writes.len()
     }

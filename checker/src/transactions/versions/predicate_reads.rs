@@ -12,7 +12,8 @@
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use crate::history::{Outcome, Value};
+use crate::history::operation::Outcome;
+use crate::history::value::Value;
 use crate::transactions::input::error::InvalidHistory;
 use crate::transactions::input::history::{Datum, History, MicroOp, Op, OpKind};
 

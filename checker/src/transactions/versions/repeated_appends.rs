@@ -11,7 +11,8 @@
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::write_index::WriteIndex;
-use crate::history::{Outcome, Value};
+use crate::history::operation::Outcome;
+use crate::history::value::Value;
 use crate::transactions::input::history::{Datum, History, NEVER, OpKind};
 
 /// An element that was appended to a list more than once.

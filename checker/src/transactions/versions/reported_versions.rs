@@ -9,7 +9,7 @@ use rustc_hash::FxHashSet;
 
 use super::predicate_reads::Source;
 use super::write_index::IndexedWrite;
-use crate::history::Outcome;
+use crate::history::operation::Outcome;
 use crate::transactions::input::history::{History, OpKind};
 
 /// Discards the reported version numbers of each key whose writes they do not fully order. The

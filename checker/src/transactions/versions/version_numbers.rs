@@ -2,7 +2,8 @@
 
 use super::indexed_history::{NONE, NonCycleAnomaly};
 use super::write_index::IndexedWrite;
-use crate::transactions::{Anomaly, History};
+use crate::transactions::anomaly::Anomaly;
+use crate::transactions::input::history::History;
 
 /// The per-version tables of an [`IndexedHistory`](super::indexed_history::IndexedHistory).
 pub(super) struct VersionsBuilder<'a> {

@@ -1,6 +1,6 @@
 //! An index of all writes by key and value.
 
-use crate::history::Outcome;
+use crate::history::operation::Outcome;
 use crate::transactions::graph::jagged_array::JaggedArray;
 use crate::transactions::input::error::InvalidHistory;
 use crate::transactions::input::history::{Datum, History, Op, OpKind};

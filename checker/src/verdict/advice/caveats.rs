@@ -2,12 +2,15 @@
 
 use rustc_hash::FxHashMap;
 
-use crate::consistency::Guarantee;
-use crate::history::{History, NEVER, Operation, Outcome, Value, ValueId};
-use crate::model::Model;
+use crate::consistency::guarantee::Guarantee;
+use crate::history::operation::{History, NEVER, Operation, Outcome};
+use crate::history::value::Value;
+use crate::history::value::intern::ValueId;
+use crate::model::built_in::Model;
 use crate::model::objects::kv::found_nothing;
 use crate::model::objects::kv::results::meaning_of;
-use crate::transactions::{Answer, Isolation, Level, Order, Report};
+use crate::transactions::level::{Isolation, Level, Order};
+use crate::transactions::report::{Answer, Report};
 use crate::verdict::guarantees::{LINEARIZABLE, Row, Status};
 use crate::verdict::input::detect::UNCHECKED_RESULTS;
 use crate::verdict::input::results::{is_acknowledgement, is_refusal};

@@ -4,19 +4,23 @@
 use rustc_hash::FxHashSet;
 
 use crate::common::text::quote;
-use crate::engines::Budget;
-use crate::explain::Cause;
+use crate::engines::options::Options;
+use crate::history::operation::{History, Operation, Outcome};
 use crate::history::records::outcome_words::mentions_timeout;
-use crate::history::{History, Operation, Outcome, Value, ValueId};
-use crate::linearizability::{Limit, Options};
+use crate::history::value::Value;
+use crate::history::value::intern::ValueId;
+use crate::model::budget::{Budget, Limit};
+use crate::model::built_in::{Model, NilRead};
+use crate::model::cause::Cause;
 use crate::model::objects::kv::found_nothing;
-use crate::model::{Model, NilRead};
-use crate::transactions::Anomaly;
+use crate::transactions::anomaly::Anomaly;
+use crate::verdict::finding::VerdictKind;
 use crate::verdict::guarantees::{first_violated, undecided};
 use crate::verdict::input::detect::{RETRIED_DELETES, UNCHECKED_RESULTS};
 use crate::verdict::input::results::forget_results_of_deletes;
 use crate::verdict::input::subject::{Subject, Transactions};
-use crate::verdict::{Extra, Report, Spec, VerdictKind};
+use crate::verdict::report::Report;
+use crate::verdict::spec::{Extra, Spec};
 
 const KEYED: &str = "if these are [key value] pairs, use --keyed true";
 

@@ -2,7 +2,7 @@
 //! supports.
 
 use crate::common::text::quote;
-use crate::history::History;
+use crate::history::operation::History;
 use crate::history::records::vocabulary::is_named;
 use crate::model::known_functions;
 
@@ -81,7 +81,8 @@ pub(crate) fn closest_known_function(f: &str) -> Option<&'static str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::read_bytes;
+    use crate::history::operation::History;
+    use crate::history::read::read_bytes;
 
     fn error_message_for(functions: &[&str]) -> String {
         let event = |f: &&str| format!("0 :invoke :{f} nil\n0 :ok :{f} nil\n");

@@ -3,15 +3,15 @@
 use std::collections::BTreeSet;
 
 use crate::common::text::{one_line, quote};
-use crate::history::History;
 use crate::history::formats::mapping::RecordField;
 use crate::history::formats::unused_fields::{UnusedField, standard_field_for_synonym};
+use crate::history::operation::History;
 use crate::history::records::flat_record::SIGNAL_FIELDS;
 use crate::history::records::outcome_words::Signal;
 use crate::history::records::vocabulary::{FIELD_SYNONYMS, is_named};
-use crate::verdict::Report;
 use crate::verdict::error::CONVERSION_ADVICE;
 use crate::verdict::guarantees::first_violated;
+use crate::verdict::report::Report;
 
 /// Maximum number of values that are shown for one field.
 const MAX_SHOWN_VALUES: usize = 4;

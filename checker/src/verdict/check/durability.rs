@@ -9,9 +9,15 @@
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use crate::consistency::{Clocks, FINAL_READS, Guarantee, GuaranteeResult, NOT_READ, Violation};
-use crate::history::{self, Outcome, Value};
-use crate::transactions::{self, History, Isolation, Level, MicroOp, Order, Transaction};
+use crate::consistency::clocks::Clocks;
+use crate::consistency::guarantee::Guarantee;
+use crate::consistency::objects::FINAL_READS;
+use crate::consistency::result::{GuaranteeResult, NOT_READ, Violation};
+use crate::history::operation::{self, Outcome};
+use crate::history::value::Value;
+use crate::transactions::input::history::{History, MicroOp, Transaction};
+use crate::transactions::input::read::operation_at;
+use crate::transactions::level::{Isolation, Level, Order};
 use crate::verdict::guarantees::{Guarantees, Row};
 
 /// The results of the reads of one key at the end of the test.
@@ -27,7 +33,7 @@ struct FinalReads {
 /// Checks `no-lost-writes` on transactions. Returns `None` if the system does not claim that
 /// guarantee, if its isolation level already implies it, or if the history has no final reads.
 pub(crate) fn check_no_lost_writes(
-    history: &history::History,
+    history: &operation::History,
     transactions: &History,
     given: &Guarantees,
 ) -> Option<Row> {
@@ -47,7 +53,7 @@ pub(crate) fn check_no_lost_writes(
 /// `follows_real_time` is set, a write also counts as lost when the final value comes from a
 /// transaction that completed before that write was invoked.
 fn check(
-    history: &history::History,
+    history: &operation::History,
     transactions: &History,
     finals: &FxHashSet<u32>,
     follows_real_time: bool,
@@ -110,7 +116,7 @@ fn check(
             let sentence = format!(
                 "the transaction on line {line} {verb} {value} to {key} and committed, but {result}"
             );
-            let proof = [line, state.line].map(|line| transactions::operation_at(history, line));
+            let proof = [line, state.line].map(|line| operation_at(history, line));
             return GuaranteeResult::Violated(Violation::new(
                 sentence,
                 proof.into_iter().flatten().collect(),
@@ -141,9 +147,10 @@ fn final_value_writers<'a>(
 
 #[cfg(test)]
 mod tests {
+    use crate::verdict::finding::VerdictKind;
     use crate::verdict::guarantees::Status::{self, Held, Unknown, Violated};
     use crate::verdict::input::subject::{Subject, Transactions};
-    use crate::{Spec, VerdictKind};
+    use crate::verdict::spec::Spec;
 
     /// Checks transactions that ran one after another. `END` starts the final reads, and `?` makes
     /// a transaction indeterminate. Returns the result of `no-lost-writes`.

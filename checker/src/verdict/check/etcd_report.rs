@@ -10,16 +10,20 @@ use std::sync::Arc;
 
 use crate::collections::Collection;
 use crate::collections::watch::etcd_model;
-use crate::consistency::GuaranteeResult;
-use crate::engines::Budget;
-use crate::engines::etcd::{EtcdRun, EtcdWrite};
-use crate::history::{Event, EventType, History, LoadError, Process, Value};
-use crate::verdict::guarantees::{Guarantees, Row, Status, collection_rows_within};
-use crate::verdict::{CheckError, EvaluationError, Report};
+use crate::consistency::result::GuaranteeResult;
+use crate::engines::etcd::run::{EtcdRun, EtcdWrite};
+use crate::history::event::{Event, EventType, Process};
+use crate::history::formats::etcd::is_report_file;
+use crate::history::operation::History;
+use crate::history::read::LoadError;
+use crate::history::value::Value;
+use crate::model::budget::Budget;
+use crate::verdict::error::{CheckError, EvaluationError};
+use crate::verdict::guarantees::{Guarantees, Row, Status, collection_rows};
+use crate::verdict::report::Report;
 
 /// Returns the `operations.json` and `watch.json` of each `client-*` directory in `report`. The list
 /// is empty unless `report` is a report of etcd's robustness tests.
-#[doc(hidden)]
 pub fn etcd_report_files(report: &Path) -> Vec<PathBuf> {
     let entries = report.read_dir().into_iter().flatten().flatten();
     let clients = entries.filter(|it| it.file_name().as_encoded_bytes().starts_with(b"client-"));
@@ -27,7 +31,7 @@ pub fn etcd_report_files(report: &Path) -> Vec<PathBuf> {
         clients.flat_map(|it| ["operations.json", "watch.json"].map(|name| it.path().join(name)));
     let mut files = Vec::from_iter(files.filter(|file| file.is_file()));
     files.sort();
-    let is_etcd = |file: &PathBuf| crate::history::is_etcd_report_file(file);
+    let is_etcd = |file: &PathBuf| is_report_file(file);
     if files.iter().any(is_etcd) { files } else { Vec::new() }
 }
 
@@ -88,7 +92,7 @@ pub(crate) fn watch_rows(
     let requests = &report.history;
     let run = EtcdRun::decode(requests).map_err(|error| failed(error.into()))?;
     let history = watch_history(requests, run.writes(), files)?;
-    let rows = collection_rows_within(&history, &Collection::Watch, required, budget);
+    let rows = collection_rows(&history, &Collection::Watch, required, budget);
     let mut rows = rows.map_err(|error| failed(error.into()))?;
     let violated = rows.iter().filter(|row| row.verdict == Status::Violated);
     let violated = Vec::from_iter(violated.map(|row| &*row.guarantee));

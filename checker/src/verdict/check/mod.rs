@@ -1,13 +1,12 @@
 //! Runs the checks that a [`Spec`] asks for, and collects their results in a report.
 
 mod client_order;
-pub(crate) mod durability;
-pub(crate) mod etcd_report;
-#[doc(hidden)]
+mod durability;
+pub mod etcd_report;
 pub mod isolation;
 #[cfg(feature = "program")]
-pub(crate) mod program;
-pub(crate) mod self_checked;
+mod program;
+pub mod self_checked;
 pub(crate) mod visibility;
 
 use std::fs::File;
@@ -17,24 +16,35 @@ use std::time::{Duration, Instant};
 
 use self::client_order::rows::{confirm, keeps_ties, mark_undecided};
 use super::advice::{caveats, hints, unread_fields};
-use super::guarantees::{
-    GuaranteeCheck, Guarantees, LINEARIZABLE, Row, Status, collection_rows_within, name_assumptions,
-};
+use super::counterexample::{Counterexample, OperationLine};
+use super::error::{CheckError, EvaluationError};
+use super::finding::{Findings, VerdictKind};
+use super::guarantees::assumptions::name_assumptions;
+use super::guarantees::{GuaranteeCheck, Guarantees, LINEARIZABLE, Row, Status, collection_rows};
 use super::input::subject::{Subject, Transactions};
 use super::input::{detect, overruled, results};
-use super::{
-    CheckError, Counterexample, EvaluationError, Extra, Findings, OperationLine, Outcomes, Report,
-    Spec, VerdictKind,
-};
+use super::outcomes::Outcomes;
+use super::report::Report;
+use super::spec::{Extra, Spec};
 use crate::common::stopwatch::Stopwatch;
-use crate::consistency::{self, Guarantee};
-use crate::engines::{Budget, witness};
-use crate::history::{Event, EventType, Format, History, Loaded, Process};
+use crate::consistency::guarantee::Guarantee;
+use crate::consistency::{check, options};
+use crate::engines::witness;
+use crate::history::event::{Event, EventType, Process};
+use crate::history::formats::detect::Format;
+use crate::history::operation::History;
+use crate::history::read::Loaded;
 use crate::linearizability::meanings::with_each_meaning;
-use crate::linearizability::{self, Checked, Examined, Resource, Verdict, WholeOrder};
-use crate::model::Model;
-use crate::transactions::{self, Level, Scanned};
-use crate::verifier::{Accepted, verify_sequential};
+use crate::linearizability::verdict::{Examined, Verdict};
+use crate::linearizability::{self, Checked, WholeOrder};
+use crate::model::budget::{Budget, Resource};
+use crate::model::built_in::Model;
+use crate::transactions::input::fast_parser::Scanned;
+use crate::transactions::input::history;
+use crate::transactions::input::read::{operations_sharing_keys, read_compact_text};
+use crate::transactions::level::Level;
+use crate::verifier::Accepted;
+use crate::verifier::sequential::verify_sequential;
 
 impl Spec {
     /// Checks a history against the model `subject`, ignoring any model set on this `Spec`. Reads
@@ -74,7 +84,7 @@ impl Spec {
         let shown: Vec<_> =
             guarantees.iter().flat_map(|row| &row.operations).map(|it| it.id).collect();
         if !shown.is_empty() {
-            let related = transactions::operations_sharing_keys(history, &transactions, &shown);
+            let related = operations_sharing_keys(history, &transactions, &shown);
             let file = File::open(path).ok().map(BufReader::new);
             if file.and_then(|file| history.restore_values(&related, file, format)).is_none() {
                 return Ok(None);
@@ -94,7 +104,7 @@ impl Spec {
         &self,
         file: String,
         Loaded { mut history, format, warnings }: Loaded,
-        scanned: Option<&transactions::History>,
+        scanned: Option<&history::History>,
         began: Instant,
     ) -> Result<Report, CheckError> {
         let (read, began) = (milliseconds(began.elapsed()), Instant::now());
@@ -235,7 +245,7 @@ impl Spec {
         text: &[u8],
         began: Instant,
     ) -> Result<Report, CheckError> {
-        let history = &match transactions::read_compact_text(text) {
+        let history = &match read_compact_text(text) {
             Ok(history) => history,
             Err(error) => return Err(CheckError::of(file, error.into())),
         };
@@ -278,7 +288,7 @@ impl Spec {
     fn run_checks(
         &self,
         subject: Option<&Subject>,
-        (history, scanned): (&History, Option<&transactions::History>),
+        (history, scanned): (&History, Option<&history::History>),
         clock: Option<Instant>,
         budget: &Budget,
     ) -> Result<Report, EvaluationError> {
@@ -291,7 +301,7 @@ impl Spec {
             _ if history.is_empty() => {}
             Some(Subject::Collection(collection)) => {
                 let check = |history: &History| {
-                    collection_rows_within(history, collection, &self.required(), budget)
+                    collection_rows(history, collection, &self.required(), budget)
                 };
                 report.guarantees = check(history)?;
                 let recheck = |reordered: &History| check(reordered).unwrap_or_default();
@@ -300,7 +310,7 @@ impl Spec {
             Some(Subject::Transactions(_)) => {
                 let transactions = match scanned {
                     Some(scanned) => scanned,
-                    None => &transactions::History::from_operations(history)?,
+                    None => &history::History::from_operations(history)?,
                 };
                 self.add_transaction_results(&mut report, transactions, budget)?;
                 isolation::attach_violating_operations(
@@ -354,7 +364,7 @@ impl Spec {
     fn add_transaction_results(
         &self,
         report: &mut Report,
-        history: &transactions::History,
+        history: &history::History,
         budget: &Budget,
     ) -> Result<(), EvaluationError> {
         let (required, others) = self.required_and_extra_levels();
@@ -523,11 +533,11 @@ fn verify_sequential_row(
     rows: &mut [Row],
     history: &History,
     model: &Model,
-    (options, budget): (&consistency::Options, &Budget),
+    (options, budget): (&options::Options, &Budget),
 ) -> Option<Accepted> {
     let name = Guarantee::Sequential.as_str();
     let row = rows.iter_mut().find(|row| row.guarantee == name && row.verdict == Status::Held)?;
-    let order = consistency::sequential_order(history, options, budget)?;
+    let order = check::sequential_order(history, options, budget)?;
     let accepted = verify_sequential(history, model, &order).ok()?;
     if accepted.is_none() {
         let why = format!("the order that was found does not explain every result as {model}");

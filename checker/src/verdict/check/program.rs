@@ -4,16 +4,20 @@ use super::client_order::record_verification;
 use super::client_order::repair::{MAX_DEAD_ENDS, Repair, Repaired};
 use super::client_order::rows::confirm;
 use crate::explain::valid_order::{FindOrders, ObjectOrder};
-use crate::history::History;
-use crate::linearizability::{Examined, Verdict};
-use crate::model::{ModelError, ModelProgram};
-use crate::program::model::ProgramCheck;
+use crate::history::operation::History;
+use crate::linearizability::verdict::{Examined, Verdict};
+use crate::model::ModelError;
+use crate::program::model::{ModelProgram, ProgramCheck};
+use crate::verdict::counterexample::Counterexample;
+use crate::verdict::error::EvaluationError;
+use crate::verdict::finding::Findings;
 use crate::verdict::guarantees::{LINEARIZABLE, Row, Status, linearizability_row};
-use crate::verdict::{Counterexample, EvaluationError, Findings, Outcomes, Report, Spec};
+use crate::verdict::outcomes::Outcomes;
+use crate::verdict::report::Report;
+use crate::verdict::spec::Spec;
 
 impl Spec {
     /// Returns the orders of `wanted` for the model program, if there is one and it works.
-    #[doc(hidden)]
     pub fn orders_by_program(&self, wanted: FindOrders<'_>) -> Option<Vec<ObjectOrder>> {
         let check =
             ProgramCheck::start(self.program.as_ref()?, wanted.history, self.limits.memory).ok()?;

@@ -1,17 +1,18 @@
 //! Histories of runs whose commands check the store themselves. Such a history has no operations:
 //! its verdict follows from the findings that it records.
 
-use crate::history::{Event, History, Process};
-use crate::verdict::{Finding, FindingKind, Findings, Outcomes, Report};
+use crate::history::event::{Event, Process};
+use crate::history::operation::History;
+use crate::verdict::finding::{Finding, FindingKind, Findings};
+use crate::verdict::outcomes::Outcomes;
+use crate::verdict::report::Report;
 
 /// The model of a run whose commands check the store themselves. It is also the `f` of the events
 /// that mark the beginning and the end of such a run.
-#[doc(hidden)]
 pub const SELF_CHECKED: &str = "commands";
 
 impl Report {
     /// Returns the report on `history`, if that belongs to a run whose commands check the store.
-    #[doc(hidden)]
     pub fn of_self_checked(history: &History) -> Option<Self> {
         let is_marker = |event: &&Event| {
             &*event.f == SELF_CHECKED

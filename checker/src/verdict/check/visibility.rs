@@ -8,8 +8,10 @@
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::collections::CollectionError;
-use crate::consistency::{GuaranteeResult, Violation};
-use crate::history::{History, Operation, Outcome, Value, ValueId};
+use crate::consistency::result::{GuaranteeResult, Violation};
+use crate::history::operation::{History, Operation, Outcome};
+use crate::history::value::Value;
+use crate::history::value::intern::ValueId;
 use crate::verdict::guarantees::Row;
 
 /// A checker of the order in which writes become visible.

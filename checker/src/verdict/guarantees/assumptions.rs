@@ -6,11 +6,12 @@
 //! loses writes can have the same history.
 
 use super::{Row, Status};
-use crate::consistency::{Assumption, Clocks, ONE_WRITE_ORDER, ORDERING_WRITES};
+use crate::consistency::check::ONE_WRITE_ORDER;
+use crate::consistency::clocks::Clocks;
+use crate::consistency::write_order::{Assumption, GUARANTEES as ORDERING_WRITES};
 
 /// The `f` field of the event with which a history records that the store's clocks were not stated.
 /// A non-client process records it.
-#[doc(hidden)]
 pub const UNSTATED_CLOCKS: &str = "clocks-not-stated";
 
 /// What a store's users may expect of it whatever its design.
@@ -19,7 +20,6 @@ const ANY_DESIGN: Assumption = Assumption { clocks: Clocks::Hybrid, own_writes_o
 impl Row {
     /// Returns whether the guarantee is undecided only because the store's clocks were not stated.
     /// Its operations then prove a violation under perfect clocks.
-    #[doc(hidden)]
     pub fn needs_stated_clocks(&self) -> bool {
         self.verdict == Status::Unknown && !self.operations.is_empty() && self.depends_on_clocks()
     }

@@ -4,7 +4,7 @@
 //! reported for information only. For example, an eventually consistent store does not claim
 //! linearizability, so its report includes a counterexample without failing the test.
 
-mod assumptions;
+pub mod assumptions;
 
 use std::borrow::Cow;
 use std::fmt;
@@ -12,24 +12,24 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
+use super::counterexample::OperationLine;
 use crate::collections::{Collection, CollectionError, Property};
-use crate::consistency::{
-    self, Anomaly, Clocks, Edge, Guarantee, GuaranteeResult, ONE_WRITE_ORDER, ORDERING_WRITES,
-    Options, Question, Reason,
-};
-use crate::engines::Budget;
-use crate::history::{History, OpId};
-use crate::linearizability::Verdict;
-use crate::transactions::{self, Isolation, Level, Order, UnknownLevel};
-
-use super::OperationLine;
-
-#[doc(hidden)]
-pub use assumptions::UNSTATED_CLOCKS;
-pub(super) use assumptions::name_assumptions;
+use crate::consistency::check::{Answer, ONE_WRITE_ORDER, Question};
+use crate::consistency::clocks::Clocks;
+use crate::consistency::guarantee::Guarantee;
+use crate::consistency::hierarchy::Anomaly;
+use crate::consistency::hierarchy::constraint_graph::Reason;
+use crate::consistency::options::Options;
+use crate::consistency::result::{self, Edge, GuaranteeResult, NOT_READ, NOT_READ_TWICE};
+use crate::consistency::write_order::GUARANTEES as ORDERING_WRITES;
+use crate::history::operation::{History, OpId};
+use crate::linearizability::verdict::Verdict;
+use crate::model::budget::Budget;
+use crate::transactions::level::{Isolation, Level, Order, UnknownLevel};
+use crate::transactions::violation::Violation;
+use assumptions::name_assumptions;
 
 /// The name of the linearizability guarantee.
-#[doc(hidden)]
 pub const LINEARIZABLE: &str = "linearizable";
 
 /// The text form of an empty set of guarantees.
@@ -58,7 +58,10 @@ impl Guarantees {
     pub fn linearizable() -> Self {
         Guarantees { linearizable: true, ..Guarantees::only([], Clocks::PERFECT) }
     }
+}
 
+#[doc(hidden)]
+impl Guarantees {
     /// Returns linearizability for single operations, and the level `isolation` for transactions.
     pub fn isolated(isolation: Level) -> Self {
         Guarantees { isolation: Some(isolation), ..Guarantees::linearizable() }
@@ -88,7 +91,6 @@ impl Guarantees {
     }
 
     /// Returns these guarantees with the clocks of `store`, unless they name clocks of their own.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_default_clocks(self, store: &Guarantees) -> Self {
         let clocks = if self.clocks == Clocks::PERFECT { store.clocks } else { self.clocks };
@@ -96,14 +98,12 @@ impl Guarantees {
     }
 
     /// Returns whether the result of any of these guarantees can depend on the store's clocks.
-    #[doc(hidden)]
     pub fn depend_on_clocks(&self) -> bool {
         self.others.iter().any(|guarantee| ORDERING_WRITES.contains(guarantee))
     }
 
     /// Returns whether these guarantees leave open how the store orders writes. Linearizability does
     /// not, and perfect clocks are only their default.
-    #[doc(hidden)]
     pub fn leave_clocks_open(&self) -> bool {
         self.clocks == Clocks::PERFECT && !self.linearizable
     }
@@ -156,7 +156,6 @@ fn split_clock_suffix(text: &str) -> Option<(&str, Clocks)> {
      transactions: {levels}{}",
     if .name.contains(" by ") { "; state the clocks with --clocks, or `clocks` in a store file" } else { "" }
 )]
-#[doc(hidden)]
 pub struct UnknownGuarantee {
     name: String,
     known: String,
@@ -233,17 +232,6 @@ pub enum Status {
     Unknown,
 }
 
-impl Status {
-    /// Returns the name used in reports and JSON.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Status::Held => "held",
-            Status::Violated => "violated",
-            Status::Unknown => "unknown",
-        }
-    }
-}
-
 /// A guarantee, and the result of checking it on a history.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "GuaranteeRow"))]
@@ -271,13 +259,12 @@ pub struct Row {
     pub cycle: Vec<OrderConstraint>,
     /// The transactions that violate an isolation level, and the dependencies between them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub transactions: Option<Box<transactions::Violation>>,
+    pub transactions: Option<Box<Violation>>,
 }
 
 /// An ordering constraint between two operations.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[doc(hidden)]
 pub struct OrderConstraint {
     /// The operation that must come first.
     pub from: OperationLine,
@@ -298,7 +285,7 @@ impl Row {
     }
 
     /// Creates a row from `finding`, including the operations that prove a violation.
-    pub fn of(
+    pub(crate) fn of(
         guarantee: &'static str,
         given: bool,
         finding: GuaranteeResult,
@@ -352,7 +339,6 @@ impl Row {
     }
 
     /// Says how often a guarantee that held was tested, as in `tested 512 times`.
-    #[doc(hidden)]
     pub fn describe_tests(&self) -> String {
         let scope = if self.is_per_key() { ", on each key alone" } else { "" };
         match (self.tested, &self.why) {
@@ -372,7 +358,6 @@ impl Row {
 
 /// Settings for checking a history against guarantees.
 #[derive(Clone, Copy, Debug)]
-#[doc(hidden)]
 pub struct GuaranteeCheck<'a> {
     /// The guarantees that the system claims.
     pub guarantees: &'a Guarantees,
@@ -429,9 +414,9 @@ impl GuaranteeCheck<'_> {
     }
 
     /// Returns a row for each guarantee of `answer`, and one more if they do not hold together.
-    fn rows_of(&self, answer: consistency::Answer, history: &History) -> Vec<Row> {
-        let consistency::Answer { rows, together, uncheckable, .. } = answer;
-        let row = |consistency::Row { promise: guarantee, finding }| {
+    fn rows_of(&self, answer: Answer, history: &History) -> Vec<Row> {
+        let Answer { rows, together, uncheckable, .. } = answer;
+        let row = |result::Row { promise: guarantee, finding }| {
             let is_given = self.guarantees.others.contains(&guarantee);
             let row = Row::of(guarantee.as_str(), is_given, finding, history);
             match uncheckable.iter().find(|(other, _)| *other == guarantee) {
@@ -452,7 +437,7 @@ pub(super) fn linearizability_row(given: bool, history: &History, verdict: &Verd
     let finding = match verdict {
         Verdict::Valid(_) => GuaranteeResult::Held { tested: history.len() as u64 },
         Verdict::Unknown(bound) => GuaranteeResult::Unknown { why: bound.to_string() },
-        Verdict::Invalid(explanation) => GuaranteeResult::Violated(consistency::Violation::new(
+        Verdict::Invalid(explanation) => GuaranteeResult::Violated(result::Violation::new(
             explanation.sentence().to_owned(),
             explanation.minimal.clone(),
         )),
@@ -461,7 +446,7 @@ pub(super) fn linearizability_row(given: bool, history: &History, verdict: &Verd
 }
 
 /// Checks the properties of a collection, such as a set or a bank, and returns one row of results
-/// for each.
+/// for each. A property is unknown if deciding it exceeds `budget`.
 ///
 /// `given` determines which of the required properties count as claimed. A system that claims
 /// snapshot isolation or stronger claims them all. Otherwise, a property that corresponds to a
@@ -471,17 +456,7 @@ pub(super) fn linearizability_row(given: bool, history: &History, verdict: &Verd
 ///
 /// # Errors
 /// If the collection does not support one of the operations.
-#[doc(hidden)]
-pub fn collection_rows(
-    history: &History,
-    collection: &Collection,
-    given: &Guarantees,
-) -> Result<Vec<Row>, CollectionError> {
-    collection_rows_within(history, collection, given, &Budget::unlimited())
-}
-
-/// Like [`collection_rows`], but a property is unknown if deciding it exceeds `budget`.
-pub(super) fn collection_rows_within(
+pub(super) fn collection_rows(
     history: &History,
     collection: &Collection,
     given: &Guarantees,
@@ -508,7 +483,6 @@ fn claimed_rows(rows: &[Row]) -> impl Iterator<Item = &Row> {
 }
 
 /// Returns the first claimed guarantee that was violated.
-#[doc(hidden)]
 pub fn first_violated(rows: &[Row]) -> Option<&Row> {
     claimed_rows(rows).find(|row| row.verdict == Status::Violated)
 }
@@ -533,7 +507,6 @@ pub(super) fn needs_final_state(guarantee: &str) -> bool {
 }
 
 /// Returns the first claimed guarantee with a violation that no later events can undo.
-#[doc(hidden)]
 pub fn first_certain_violation(rows: &[Row]) -> Option<&Row> {
     claimed_rows(rows)
         .find(|row| row.verdict == Status::Violated && !needs_final_state(&row.guarantee))
@@ -541,7 +514,6 @@ pub fn first_certain_violation(rows: &[Row]) -> Option<&Row> {
 
 /// Returns whether a claimed guarantee is violated, at least with perfect clocks, in a way that later
 /// final reads may undo.
-#[doc(hidden)]
 pub fn has_provisional_violation(rows: &[Row]) -> bool {
     claimed_rows(rows).any(is_provisional_violation)
 }
@@ -569,7 +541,7 @@ pub(super) fn merge(rows: &mut Vec<Row>, others: Vec<Row>) {
     let severity = |row: &Row| match (row.verdict, row.why.as_deref()) {
         // A result that is undecided only for lack of final reads ranks lowest, so that any other
         // key's result replaces it.
-        (Status::Unknown, Some(consistency::NOT_READ | consistency::NOT_READ_TWICE)) => 0,
+        (Status::Unknown, Some(NOT_READ | NOT_READ_TWICE)) => 0,
         (Status::Held, _) => 1,
         (Status::Unknown, _) if !row.needs_stated_clocks() => 2,
         (Status::Unknown, _) => 3,
@@ -589,14 +561,12 @@ pub(super) fn merge(rows: &mut Vec<Row>, others: Vec<Row>) {
 }
 
 /// Returns the first claimed guarantee that could not be decided.
-#[doc(hidden)]
 pub fn undecided(rows: &[Row]) -> Option<&Row> {
     claimed_rows(rows).find(|row| row.verdict == Status::Unknown)
 }
 
 /// Returns `true` if there are claimed guarantees, and the history exercised none of them.
-#[doc(hidden)]
-pub fn untested(rows: &[Row]) -> bool {
+fn untested(rows: &[Row]) -> bool {
     claimed_rows(rows).next().is_some() && claimed_rows(rows).all(|row| row.tested == Some(0))
 }
 
@@ -623,7 +593,6 @@ pub(super) fn why_too_little_was_tested(rows: &[Row], model: &str) -> Option<Str
 
 /// Describes the claimed guarantees in `rows`, none of which is violated or undecided, as what some
 /// operations satisfy. Names those that were not tested separately.
-#[doc(hidden)]
 pub fn describe_satisfied(rows: &[Row]) -> String {
     let tested = claimed_rows(rows).filter(|row| row.tested != Some(0));
     let (per_key, others): (Vec<&Row>, Vec<&Row>) = tested.partition(|row| row.is_per_key());
@@ -636,7 +605,6 @@ pub fn describe_satisfied(rows: &[Row]) -> String {
 }
 
 /// Returns clauses that name the claimed guarantees which nothing tested, each after a semicolon.
-#[doc(hidden)]
 pub fn untested_clauses(rows: &[Row]) -> String {
     let is_untested = |row: &&Row| row.tested == Some(0) && row.why.is_none();
     let untested: Vec<&Row> = claimed_rows(rows).filter(is_untested).collect();
@@ -661,12 +629,10 @@ fn names(rows: &[&Row]) -> String {
 }
 
 /// The message for a history that exercised no claimed guarantee.
-#[doc(hidden)]
-pub const UNTESTED: &str = "nothing was tested: no operation could have violated a guarantee";
+const UNTESTED: &str = "nothing was tested: no operation could have violated a guarantee";
 
 /// Describes a guarantee that was violated or could not be decided. The message starts with the
 /// guarantee's name, except for linearizability.
-#[doc(hidden)]
 pub fn sentence(row: &Row) -> String {
     let why = row.why.as_deref().unwrap_or_default();
     match (&*row.guarantee, row.verdict) {
@@ -679,6 +645,7 @@ pub fn sentence(row: &Row) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::consistency::guarantee::Guarantee;
 
     #[test]
     fn summary_includes_how_often_the_guarantee_was_tested() {

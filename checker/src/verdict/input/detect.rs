@@ -6,9 +6,10 @@ use std::str::FromStr;
 
 use super::subject::{ParseSubjectError, Subject, Transactions};
 use crate::collections::Collection;
-use crate::history::{Format, History};
+use crate::history::formats::detect::Format;
+use crate::history::operation::History;
+use crate::model::built_in::{Model, NilRead};
 use crate::model::objects::kv::results::possible_meanings;
-use crate::model::{Model, NilRead};
 use crate::verdict::advice::unknown_functions;
 use crate::verdict::check::visibility::Visibility;
 
@@ -134,7 +135,6 @@ pub(crate) fn why_undetected(history: &History) -> Option<String> {
 
 /// Returns `true` if a register read of `nil` carries no information in this format, as in Jepsen's
 /// and Knossos's histories. In all other formats it means that there was no value.
-#[doc(hidden)]
 pub fn ignores_nil_reads(format: Format) -> bool {
     matches!(format, Format::Edn | Format::Json | Format::JepsenLog)
 }

@@ -3,15 +3,19 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use crate::history::error::ReadError;
+use crate::history::event::{Event, EventType, Process};
+use crate::history::formats::detect::Format;
+use crate::history::formats::mapping::Mapping;
 use crate::history::formats::unused_fields::UnusedFields;
+use crate::history::operation::{FINAL_READS, History};
+use crate::history::parsing::whole_text::Interpretation;
+use crate::history::read::{LoadError, Loaded, Part, ReadOptions, read_part};
 use crate::history::records::outcomes::{Conventions, OutcomeCounts};
 use crate::history::records::reading::Reading;
-use crate::history::{
-    Event, EventType, FINAL_READS, Format, History, Interpretation, LoadError, Loaded, Mapping,
-    Part, Process, ReadError, ReadOptions, read_part,
-};
 use crate::verdict::check::etcd_report::{WatchFile, watch_history};
-use crate::verdict::{CheckError, Spec};
+use crate::verdict::error::CheckError;
+use crate::verdict::spec::Spec;
 
 /// If the last timestamps of two files differ by more than this factor, the files are assumed to
 /// use different units.

@@ -1,9 +1,8 @@
 //! Prepares a history for checking: merges its files, selects its model and interprets its results.
 
-pub(crate) mod detect;
+pub mod detect;
 pub(crate) mod merge;
 mod null_fields;
 pub(crate) mod overruled;
 pub(crate) mod results;
-#[doc(hidden)]
 pub mod subject;

@@ -3,10 +3,12 @@
 use rustc_hash::FxHashMap;
 
 use crate::history::formats::mapping::RecordField;
+use crate::history::operation::{History, NEVER, Operation, Outcome};
 use crate::history::records::reading::{INDETERMINATE, Rule};
 use crate::history::records::vocabulary::FunctionKind;
-use crate::history::{History, NEVER, Operation, Outcome, Value, ValueId};
-use crate::verdict::Spec;
+use crate::history::value::Value;
+use crate::history::value::intern::ValueId;
+use crate::verdict::spec::Spec;
 
 /// Returns a rule for all operations, if a field that they need is null in each of them.
 pub(super) fn missing_field(spec: &Spec, history: &History) -> Option<Rule> {

@@ -11,13 +11,17 @@ use super::results::is_acknowledgement;
 use crate::common::text::one_line;
 use crate::history::formats::mapping::RecordField;
 use crate::history::formats::unused_fields::may_be_truncated;
+use crate::history::operation::{History, OpId, Operation, Outcome};
 use crate::history::records::flat_record::Datum;
 use crate::history::records::outcome_words::Status as Word;
 use crate::history::records::reading::{INDETERMINATE, Rule};
 use crate::history::records::vocabulary::{FunctionKind, is_named};
-use crate::history::{History, OpId, Operation, Outcome, Value, ValueId};
+use crate::history::value::Value;
+use crate::history::value::intern::ValueId;
+use crate::verdict::error::EvaluationError;
 use crate::verdict::guarantees::{Row, Status, first_violated};
-use crate::verdict::{EvaluationError, Report, Spec};
+use crate::verdict::report::Report;
+use crate::verdict::spec::Spec;
 
 /// If `report` has a violation, calls `check` again with the doubtful operations indeterminate. A
 /// violation that remains replaces it, and `history` keeps those changes. Otherwise it is undecided.

@@ -11,11 +11,14 @@ use std::error::Error as _;
 
 use rustc_hash::FxHashSet;
 
-use crate::history::{History, OpId, Operation, Outcome, Value, ValueId};
+use crate::history::operation::{History, OpId, Operation, Outcome};
+use crate::history::value::Value;
+use crate::history::value::intern::ValueId;
 use crate::model::ModelError;
-use crate::transactions::InvalidHistory;
+use crate::transactions::input::error::InvalidHistory;
+use crate::verdict::error::EvaluationError;
 use crate::verdict::guarantees::first_violated;
-use crate::verdict::{EvaluationError, Report};
+use crate::verdict::report::Report;
 
 /// Functions that had no effect if they return `false`, like a `try_lock` or an `offer`.
 const REFUSABLE_FUNCTIONS: [&str; 7] =

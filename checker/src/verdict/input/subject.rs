@@ -6,9 +6,9 @@ use std::fmt;
 use std::str::FromStr;
 
 use crate::collections::{Collection, ParseCollectionError};
-use crate::history::{History, Operation};
-use crate::model::{Model, ParseModelError};
-use crate::transactions;
+use crate::history::operation::{History, Operation};
+use crate::model::built_in::{Model, ParseModelError};
+use crate::transactions::input::history;
 
 /// The kind of data structure that a history is checked as.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -48,12 +48,12 @@ impl Transactions {
 
     /// Detects the kind of transactions in `history`. Returns `None` if it is not a history of
     /// transactions.
-    pub fn recognise(history: &History) -> Option<Self> {
+    pub(crate) fn recognise(history: &History) -> Option<Self> {
         let first = history.operations().find(|operation| operation.f() != "init")?;
         // Transactions whose steps are named `read` and `write` belong to the multi-register model.
         let has_long_names =
             step_function_names(history, first).any(|f| matches!(f, "read" | "write"));
-        if has_long_names || !transactions::History::is_transactional(history) {
+        if has_long_names || !history::History::is_transactional(history) {
             return None;
         }
         let appends = |operation: Operation<'_>| {
@@ -63,7 +63,7 @@ impl Transactions {
     }
 
     /// Returns [`Self::ListAppend`] if `append` is set, and [`Self::RwRegister`] otherwise.
-    pub fn new(append: bool) -> Self {
+    pub(crate) fn new(append: bool) -> Self {
         if append { Transactions::ListAppend } else { Transactions::RwRegister }
     }
 }
@@ -149,7 +149,8 @@ impl FromStr for Subject {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::read_bytes;
+    use crate::history::operation::History;
+    use crate::history::read::read_bytes;
 
     #[test]
     fn transactions_are_detected_by_their_steps_not_their_function_name() {

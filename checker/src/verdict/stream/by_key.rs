@@ -9,17 +9,24 @@ use std::collections::{BTreeMap, VecDeque};
 use std::mem;
 use std::path::Path;
 
-use crate::consistency::{FINAL_READS, Guarantee};
-use crate::history::{Event, EventType, History, Process, Value};
-use crate::linearizability::Options;
-use crate::model::Model;
 use indexmap::IndexMap;
 
-use super::StreamResult;
+use super::growing::StreamResult;
 use super::key_file::{BlockLocation, EventsByKeyFile};
-use crate::verdict::guarantees::{self, Guarantees, Row, UNSTATED_CLOCKS};
+use crate::consistency::guarantee::Guarantee;
+use crate::consistency::objects::FINAL_READS;
+use crate::engines::options::Options;
+use crate::history::event::{Event, EventType, Process};
+use crate::history::operation::History;
+use crate::history::value::Value;
+use crate::model::built_in::Model;
+use crate::verdict::error::EvaluationError;
+use crate::verdict::finding::Finding;
+use crate::verdict::guarantees::assumptions::UNSTATED_CLOCKS;
+use crate::verdict::guarantees::{self, Guarantees, Row};
 use crate::verdict::input::subject::Subject;
-use crate::verdict::{EvaluationError, Finding, Report, Spec};
+use crate::verdict::report::Report;
+use crate::verdict::spec::Spec;
 use crate::verifier::Accepted;
 
 /// Rate limit for rechecking keys, in events: each new event and each call of `add` allow this many
@@ -29,7 +36,6 @@ const RECHECK_ALLOWANCE_PER_POLL: i64 = 4_000;
 
 /// An incremental checker that checks a growing history key by key.
 #[derive(Debug)]
-#[doc(hidden)]
 pub struct ByKey {
     subject: Subject,
     pub(super) spec: Spec,
@@ -97,7 +103,7 @@ impl ByKey {
     }
 
     /// Returns the numbers of operations and keys so far.
-    pub fn size(&self) -> (u64, usize) {
+    pub(crate) fn size(&self) -> (u64, usize) {
         (self.operations, self.keys.len())
     }
 
@@ -107,7 +113,7 @@ impl ByKey {
     }
 
     /// Returns a violation that no later events can undo, if one was found.
-    pub fn violation(&self) -> Option<&Finding> {
+    pub(crate) fn violation(&self) -> Option<&Finding> {
         self.violated.as_ref().map(|(_, finding)| finding)
     }
 

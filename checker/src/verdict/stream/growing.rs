@@ -1,19 +1,23 @@
 //! Checks a history key by key while it is being written, so that it may be larger than memory. If
-//! only linearizability of registers is checked, old events are discarded ([`Online`]). Otherwise,
+//! only linearizability of registers is checked, old events are discarded (`Online`). Otherwise,
 //! events are stored on disk ([`ByKey`]).
 
 use std::path::Path;
 use std::{env, io};
 
+use super::by_key::ByKey;
 use super::reorder::{ReorderBuffer, TimestampOrderMonitor};
-use super::{ByKey, Tail};
-use crate::history::{Event, Process, ReadError};
-use crate::linearizability::Options;
-use crate::model::Model;
+use super::tail::Tail;
+use crate::engines::options::Options;
+use crate::history::error::ReadError;
+use crate::history::event::{Event, Process};
+use crate::model::built_in::Model;
 use crate::online::{Online, OnlineError, Violation};
 use crate::verdict::check::is_operation_of_named_process;
+use crate::verdict::error::EvaluationError;
+use crate::verdict::finding::{Finding, FindingKind};
 use crate::verdict::guarantees::{Guarantees, LINEARIZABLE, Row, Status};
-use crate::verdict::{EvaluationError, Finding, FindingKind, Spec};
+use crate::verdict::spec::Spec;
 use crate::verifier::Accepted;
 
 /// The result of checking a growing history.
@@ -78,7 +82,6 @@ fn reread_key(path: &Path, violation: &Violation) -> Result<Vec<Event>, GrowingE
 
 /// A growing history file, and the state of its check.
 #[derive(Debug)]
-#[doc(hidden)]
 pub struct Growing {
     tail: Tail,
     checker: IncrementalChecker,
@@ -147,23 +150,15 @@ impl Growing {
     }
 
     /// Returns the numbers of operations and keys so far.
-    pub fn size(&self) -> (u64, usize) {
+    pub(crate) fn size(&self) -> (u64, usize) {
         match &self.checker {
             IncrementalChecker::Registers(online, ..) => (online.operations(), online.keys()),
             IncrementalChecker::Keys(keys) => keys.size(),
         }
     }
 
-    /// Returns `true` if a violation was found that no later events can undo.
-    pub fn has_violation(&self) -> bool {
-        match &self.checker {
-            IncrementalChecker::Registers(_, violation, _) => violation.is_some(),
-            IncrementalChecker::Keys(keys) => keys.has_violation(),
-        }
-    }
-
     /// Returns a violation that no later events can undo, if one was found.
-    pub fn violation(&self) -> Option<Finding> {
+    pub(crate) fn violation(&self) -> Option<Finding> {
         match &self.checker {
             IncrementalChecker::Registers(online, violation, _) => {
                 violation.as_ref().map(|violation| {
@@ -181,12 +176,6 @@ impl Growing {
         self.tail.matches_whole_file_parse
     }
 
-    /// Returns `true` if old events are discarded and cannot be read again, as with a pipe. The
-    /// report of a violation then lacks the early events of its key.
-    pub fn discards_events(&self) -> bool {
-        matches!(self.checker, IncrementalChecker::Registers(..)) && self.tail.path.is_none()
-    }
-
     /// Reads, checks and returns the next events. Returns `None` if nothing new has been written.
     ///
     /// # Errors
@@ -198,15 +187,8 @@ impl Growing {
         Ok(read)
     }
 
-    /// Checks a final line that lacks a newline. Call this after writing has ended.
-    ///
-    /// # Errors
-    /// As [`Self::poll`].
-    pub fn last(&mut self) -> Result<(), GrowingError> {
-        self.check_last_line().map(drop)
-    }
-
-    /// Like [`Self::last`], but also returns the events of that line.
+    /// Checks a final line that lacks a newline, and returns its events. Call this after writing has
+    /// ended.
     pub(super) fn check_last_line(&mut self) -> Result<Vec<Event>, GrowingError> {
         let last = self.tail.last();
         let rest = [self.reorder_buffer.flush(), last.clone()].concat();

@@ -9,11 +9,14 @@ use std::fs::File;
 use std::io::{self, BufRead, Read, Seek, SeekFrom, Write};
 use std::path::Path;
 
-use crate::history::formats::jsonl;
-use crate::history::{Event, Format, ReadOptions, read_bytes_with};
 use flate2::Compression;
 use flate2::read::DeflateDecoder;
 use flate2::write::DeflateEncoder;
+
+use crate::history::event::Event;
+use crate::history::formats::detect::Format;
+use crate::history::formats::jsonl;
+use crate::history::read::{ReadOptions, read_bytes_with};
 
 /// The offset and length of a compressed block of events in the file, in bytes.
 pub(super) type BlockLocation = (u64, u64);

@@ -2,7 +2,7 @@
 //!
 //! ```no_run
 //! use rashomon_checker::Spec;
-//! use rashomon_checker::verdict::stream::INTERVAL;
+//! use rashomon_checker::internal::verdict::stream::INTERVAL;
 //!
 //! let mut stream = Spec::new().follow_file("history.jsonl")?;
 //! while stream.violation().is_none() {
@@ -14,13 +14,13 @@
 //! # Ok::<(), rashomon_checker::verdict::CheckError>(())
 //! ```
 
-mod by_key;
-mod growing;
+pub mod by_key;
+pub mod growing;
 mod key_file;
 mod reorder;
 mod repeated;
 mod spool;
-mod tail;
+pub mod tail;
 
 use std::fs::File;
 use std::io::Read;
@@ -29,32 +29,34 @@ use std::time::{Duration, Instant};
 
 use rustc_hash::FxHashMap;
 
-pub use by_key::ByKey;
-pub use growing::{Growing, GrowingError, StreamResult};
-pub use repeated::Repeated;
-pub use tail::Tail;
-
-use reorder::{MAX_BUFFERING_TIME, TieMonitor};
-use spool::Spool;
-
+use super::error::CheckError;
+use super::finding::{Finding, Findings, VerdictKind};
 use super::guarantees::LINEARIZABLE;
 use super::input::subject::Subject;
-use super::spec::unreadable;
-use super::{CheckError, Finding, Findings, OutcomeCounter, Report, Spec, VerdictKind};
-use crate::history::{
-    Event, EventType, Format, History, LoadError, Loaded, Problem, Process, ReadError, Value,
-};
+use super::outcomes::OutcomeCounter;
+use super::report::Report;
+use super::spec::{Spec, unreadable};
+use crate::history::error::{Problem, ReadError};
+use crate::history::event::{Event, EventType, Process};
+use crate::history::formats::detect::Format;
+use crate::history::operation::History;
+use crate::history::read::{LoadError, Loaded};
+use crate::history::value::Value;
+use crate::model::built_in::{Model, NilRead};
 use crate::model::objects::kv::results::is_update;
-use crate::model::{Model, NilRead};
 use crate::verdict::input::results::is_acknowledgement;
+use by_key::ByKey;
+use growing::{Growing, StreamResult};
+use reorder::{MAX_BUFFERING_TIME, TieMonitor};
+use repeated::Repeated;
+use spool::Spool;
+use tail::Tail;
 
 /// The interval between polls for new events.
-#[doc(hidden)]
 pub const INTERVAL: Duration = Duration::from_millis(200);
 
 /// A history that is being checked while it grows.
 #[derive(Debug)]
-#[doc(hidden)]
 pub struct Stream {
     source: HistorySource,
     mode: CheckMode,

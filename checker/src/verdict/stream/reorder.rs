@@ -7,7 +7,8 @@ use std::time::{Duration, Instant};
 
 use rustc_hash::FxHashMap;
 
-use crate::history::{Event, EventType, Process, Value};
+use crate::history::event::{Event, EventType, Process};
+use crate::history::value::Value;
 
 /// Maximum time that an event is buffered, waiting for lines with earlier timestamps.
 pub(super) const MAX_BUFFERING_TIME: Duration = Duration::from_secs(2);

@@ -5,14 +5,13 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use super::INTERVAL;
-use crate::common::threads;
-use crate::history::Rotated;
+use crate::common::threads::on_one_core;
+use crate::history::loading::rotated::Rotated;
 
 /// A file that is rechecked as a whole whenever it has grown. Checks use one core for at most a
 /// quarter of the time, to leave CPU for the clients.
 #[derive(Debug)]
-#[doc(hidden)]
-pub struct Repeated {
+pub(crate) struct Repeated {
     path: PathBuf,
     size: u64,
     /// The time to wait before the next check.
@@ -21,18 +20,21 @@ pub struct Repeated {
 
 impl Repeated {
     /// Starts tracking the file at `path`, which has not been checked yet.
-    pub fn new(path: PathBuf) -> Self {
+    pub(crate) fn new(path: PathBuf) -> Self {
         Repeated { path, size: 0, rest: INTERVAL }
     }
 
     /// Calls `check` on the file if its size has changed since the last call.
-    pub fn check_if_grown<T: Send>(&mut self, check: impl FnOnce(&Path) -> T + Send) -> Option<T> {
+    pub(crate) fn check_if_grown<T: Send>(
+        &mut self,
+        check: impl FnOnce(&Path) -> T + Send,
+    ) -> Option<T> {
         let size = Rotated::size(&self.path).unwrap_or(0);
         if mem::replace(&mut self.size, size) == size {
             return None;
         }
         let began = Instant::now();
-        let result = threads::on_one_core(|| check(&self.path));
+        let result = on_one_core(|| check(&self.path));
         self.rest = INTERVAL.max(3 * began.elapsed());
         Some(result)
     }

@@ -8,8 +8,13 @@ use std::{fmt, mem};
 
 use flate2::bufread::GzDecoder;
 
-use super::GrowingError;
-use crate::history::{Event, Format, MAX_LINE, ReadError, ReadOptions, Rotated, read_bytes_with};
+use super::growing::GrowingError;
+use crate::history::error::ReadError;
+use crate::history::event::Event;
+use crate::history::formats::detect::Format;
+use crate::history::loading::decode::MAX_LINE;
+use crate::history::loading::rotated::Rotated;
+use crate::history::read::{ReadOptions, read_bytes_with};
 
 /// Number of bytes read at a time.
 const READ_CHUNK_BYTES: usize = 1 << 20;
@@ -113,7 +118,6 @@ impl<R: Read> Read for GzipMembers<R> {
 }
 
 /// An incremental reader of the events in a growing file of JSON lines.
-#[doc(hidden)]
 pub struct Tail {
     source: Box<dyn Read + Send>,
     pub(super) name: String,
@@ -149,7 +153,7 @@ impl Tail {
     }
 
     /// Starts reading `source`. Messages refer to it as `name`.
-    pub fn new(source: Box<dyn Read + Send>, name: String) -> Self {
+    fn new(source: Box<dyn Read + Send>, name: String) -> Self {
         Tail {
             source,
             name,
@@ -164,7 +168,7 @@ impl Tail {
     ///
     /// # Errors
     /// If the input cannot be read, or contains a line that is not an event.
-    pub fn poll(&mut self) -> Result<Option<Vec<Event>>, GrowingError> {
+    pub(crate) fn poll(&mut self) -> Result<Option<Vec<Event>>, GrowingError> {
         let before = self.rest.len();
         let read = (&mut self.source).take(READ_CHUNK_BYTES as u64).read_to_end(&mut self.rest);
         let read = read.map_err(|source| GrowingError::File { file: self.name.clone(), source })?;

@@ -11,12 +11,13 @@ use std::time::Duration;
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use rashomon_checker::Spec;
 use rashomon_checker::consistency::{self, Guarantee};
-use rashomon_checker::history::EventType;
-use rashomon_checker::history::{History, read_bytes};
-use rashomon_checker::verdict::ModelChoice;
-use rashomon_checker::verdict::guarantees::{Guarantees, Row, Status};
+use rashomon_checker::internal::history::event::EventType;
+use rashomon_checker::internal::history::read::read_bytes;
+use rashomon_checker::internal::verdict::guarantees::{Row, Status};
+use rashomon_checker::internal::verdict::input::detect::ModelChoice;
+use rashomon_checker::verdict::Guarantees;
+use rashomon_checker::{History, Spec};
 
 use models::{Bug, EVENTUAL, Generated, Model, SESSION};
 use oracle::{Clocks, Op};

@@ -9,7 +9,7 @@ use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 use rashomon_checker::consistency::Guarantee;
-use rashomon_checker::history::EventType;
+use rashomon_checker::internal::history::event::EventType;
 
 use super::oracle::{Action, Clocks, Op, Reading};
 

@@ -21,7 +21,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rashomon_checker::consistency::Guarantee;
-use rashomon_checker::history::EventType;
+use rashomon_checker::internal::history::event::EventType;
 
 /// Number of choices of sources that are tried for one key before the oracle gives up.
 const MAX_CHOICES: usize = 3_000;

@@ -4,9 +4,9 @@ use std::ops::Range;
 
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
-use rashomon_checker::consistency::atomicity::atomicity;
-use rashomon_checker::consistency::{Bounds, Options};
-use rashomon_checker::history::EventType;
+use rashomon_checker::internal::consistency::hierarchy::atomicity::{Bounds, atomicity};
+use rashomon_checker::internal::consistency::options::Options;
+use rashomon_checker::internal::history::event::EventType;
 use rayon::prelude::*;
 
 use super::{definitions, generator};

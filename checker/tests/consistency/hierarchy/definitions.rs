@@ -7,7 +7,8 @@
 use std::collections::HashSet;
 
 use rashomon_checker::consistency::Guarantee;
-use rashomon_checker::history::{EventType, Value};
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::history::event::EventType;
 
 use crate::scribe::Op;
 

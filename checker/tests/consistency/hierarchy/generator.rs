@@ -4,7 +4,8 @@
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
-use rashomon_checker::history::{EventType, Value};
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::history::event::EventType;
 
 use crate::scribe::{NODES, Op};
 

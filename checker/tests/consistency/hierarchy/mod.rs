@@ -9,8 +9,12 @@ use std::ops::Range;
 
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
-use rashomon_checker::consistency::{Guarantee, GuaranteeResult, Options, Violation, check};
-use rashomon_checker::history::{EventType, Value};
+use rashomon_checker::consistency::Guarantee;
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::consistency::check::check;
+use rashomon_checker::internal::consistency::options::Options;
+use rashomon_checker::internal::consistency::result::{GuaranteeResult, Violation};
+use rashomon_checker::internal::history::event::EventType;
 use rayon::prelude::*;
 
 use crate::scribe::{NODES, Op, history};

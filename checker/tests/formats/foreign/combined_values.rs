@@ -2,7 +2,7 @@
 
 use rashomon_checker::Spec;
 use rashomon_checker::VerdictKind::{Valid, Violation};
-use rashomon_checker::verdict::ModelChoice;
+use rashomon_checker::internal::verdict::input::detect::ModelChoice;
 use serde_json::{Value as Json, json};
 
 use super::{check, try_check};

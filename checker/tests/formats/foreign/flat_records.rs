@@ -1,7 +1,8 @@
 //! Tests the flat record of one operation, which is the way in for any log.
 
+use rashomon_checker::Spec;
 use rashomon_checker::VerdictKind::{Unknown, Valid, Violation};
-use rashomon_checker::{Report, Spec};
+use rashomon_checker::verdict::Report;
 use serde_json::{Value as Json, json};
 
 use super::{check, try_check};

@@ -7,8 +7,8 @@ mod outcomes;
 mod styles;
 mod touching_times;
 
-use rashomon_checker::verdict::CheckError;
-use rashomon_checker::{Report, Spec};
+use rashomon_checker::Spec;
+use rashomon_checker::verdict::{CheckError, Report};
 use serde_json::{Value as Json, json};
 
 /// Checks `text` with the mapping `map`, which may be empty.

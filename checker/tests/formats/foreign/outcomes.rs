@@ -2,7 +2,7 @@
 
 use rashomon_checker::Spec;
 use rashomon_checker::VerdictKind::{Unknown, Valid, Violation};
-use rashomon_checker::history::Outcome::{self, Fail, Info, Ok as Succeeded};
+use rashomon_checker::internal::history::operation::Outcome::{self, Fail, Info, Ok as Succeeded};
 use serde_json::{Value as Json, json};
 
 use super::{check, marshalled};

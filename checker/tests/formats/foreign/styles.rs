@@ -5,8 +5,9 @@ use std::fs;
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
+use rashomon_checker::Spec;
 use rashomon_checker::VerdictKind::{Unknown, Valid, Violation};
-use rashomon_checker::{Report, Spec};
+use rashomon_checker::verdict::Report;
 use serde_json::{Value as Json, json};
 
 use super::{check, marshalled};

@@ -1,7 +1,8 @@
 //! Writes a history as other programs would.
 
-use rashomon_checker::consistency::FINAL_READS;
-use rashomon_checker::history::{EventType, Value};
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::consistency::objects::FINAL_READS;
+use rashomon_checker::internal::history::event::EventType;
 use serde_json::{Value as Json, json};
 
 use super::clock::MS;

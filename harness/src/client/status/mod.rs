@@ -4,9 +4,9 @@ use std::error::Error;
 use std::fmt;
 use std::time::Duration;
 
-use crate::facts::MissingData;
-
 use super::NodeStatus;
+use crate::facts::recovery::MissingData;
+use crate::run_files::redaction;
 
 /// Maximum number of characters of an error or a response that a reason quotes.
 const MAX_QUOTED_CHARS: usize = 200;
@@ -27,10 +27,12 @@ pub enum NotServing {
 }
 
 impl NotServing {
+    /// Returns the reason for a node that did not respond.
     pub fn silent(why: impl AsRef<str>) -> Self {
         NotServing::Silent(one_line(why.as_ref()))
     }
 
+    /// Returns the reason for a node that responded, but is not ready.
     pub fn because(why: impl AsRef<str>) -> Self {
         NotServing::NotReady(one_line(why.as_ref()))
     }
@@ -40,7 +42,7 @@ impl NotServing {
         NotServing::because(format!("it answers `{}`", response.trim()))
     }
 
-    pub fn is_data_missing(&self) -> bool {
+    pub(crate) fn is_data_missing(&self) -> bool {
         matches!(self, NotServing::DataMissing(_))
     }
 
@@ -52,7 +54,7 @@ impl NotServing {
 }
 
 fn one_line(text: &str) -> String {
-    let text = crate::system::redaction::redact(text);
+    let text = redaction::redact(text);
     text.split_whitespace().collect::<Vec<_>>().join(" ").chars().take(MAX_QUOTED_CHARS).collect()
 }
 

@@ -3,15 +3,14 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::run::Recovery;
-use crate::system::{BoxFuture, SystemError};
 use rashomon_nemesis::Node;
 
 use super::*;
+use crate::client::connection::Connection;
 use crate::client::retrying::SessionUse;
-use crate::client::{
-    ClusterHandle, Connection, DatabaseApi, Endpoint, Endpoints, SharedMembership,
-};
+use crate::client::{ClusterHandle, DatabaseApi, Endpoint, Endpoints, SharedMembership};
+use crate::run::recovery::Recovery;
+use crate::system::{BoxFuture, SystemError};
 
 /// A cluster with one character per node: `L` leads, `f` follows, `b` is behind, `e` has no leader,
 /// `m` has lost its data and `.` refuses connections.
@@ -107,8 +106,11 @@ async fn survivors_have_all_writes_only_if_the_store_s_design_says_so() {
             let nodes = all.iter().zip(nodes.chars());
             nodes.filter(|(_, state)| states.contains(*state)).map(|(node, _)| *node).collect()
         };
-        let expected =
-            crate::system::Survivors { serving: with("Lfb"), have_all_writes, may_catch_up };
+        let expected = crate::system::cluster_state::Survivors {
+            serving: with("Lfb"),
+            have_all_writes,
+            may_catch_up,
+        };
         assert_eq!(handle.survivors(&all, &with(".")).await, expected, "{design} {nodes}");
     }
 }

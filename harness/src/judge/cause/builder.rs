@@ -3,9 +3,12 @@
 //! Each sentence must be checkable against the history. A missing record is never evidence: a node
 //! is called a follower only while another node is known to lead.
 
-use rashomon_checker::consistency::FINAL_READS;
-use rashomon_checker::history::{History, Operation, Outcome};
-use rashomon_checker::text::truncate_with_ellipsis;
+use rashomon_checker::History;
+use rashomon_checker::internal::common::sort;
+use rashomon_checker::internal::common::text::truncate_with_ellipsis;
+use rashomon_checker::internal::consistency::objects::FINAL_READS;
+use rashomon_checker::internal::history::operation::{Operation, Outcome};
+use rashomon_checker::internal::verdict::counterexample::OperationLine;
 use rashomon_nemesis::Shutdown;
 
 use super::conflict::{Conflict, Symptom};
@@ -15,8 +18,8 @@ use super::nodes::AffectedComponent;
 use super::suspects::{self, BuiltIn, ViolationFacts};
 use super::timeline::{ActiveFault, ClusterTimeline, Interval, Restart};
 use super::{Case, Cause, Statement, reads_by_lease};
-use crate::operation::{TRANSACTION, is_read};
-use crate::results::OperationLine;
+use crate::operation::functions::is_read;
+use crate::operation::transaction::TRANSACTION;
 use crate::run::fault_log::LeaderChange;
 use crate::run::jepsen;
 use crate::text::figures::many;
@@ -214,7 +217,7 @@ impl<'a> CauseBuilder<'a> {
         let mut faults = self.nodes.active_faults(node, during, operation.outcome() == Outcome::Ok);
         self.facts.clocks |= faults.iter().any(|it| it.component() == AffectedComponent::Clock);
         faults.retain(|fault| !self.mentioned_faults.contains(&fault.fault));
-        rashomon_checker::sort::by(&mut faults, ActiveFault::component);
+        sort::by(&mut faults, ActiveFault::component);
         faults.truncate(MAX_FAULTS_PER_NODE);
         self.mentioned_faults.extend(faults.iter().map(|fault| fault.fault));
         faults.into_iter().map(|fault| fault.phrase).collect()

@@ -4,14 +4,15 @@
 //! either missed the effect of the other operation, or saw an effect that it should not have seen.
 //! The nodes that served the two operations, and the faults active at the time, point to the cause.
 
+use rashomon_checker::History;
 use rashomon_checker::consistency::Guarantee;
-use rashomon_checker::explain::{self, Role};
-use rashomon_checker::history::{History, OpId};
-use rashomon_checker::transactions::{self, Dependency};
-use rashomon_checker::verdict::Counterexample;
+use rashomon_checker::internal::history::operation::OpId;
+use rashomon_checker::internal::model::cause::{Cause, Role};
+use rashomon_checker::internal::transactions::violation::{Dependency, Violation};
+use rashomon_checker::internal::verdict::counterexample::Counterexample;
+use rashomon_checker::internal::verdict::guarantees::Row;
 
-use crate::guarantees::Row;
-use crate::operation::is_read;
+use crate::operation::functions::is_read;
 
 /// The class of a violation, used to suggest likely bugs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -76,21 +77,19 @@ impl Conflict {
         };
         let missed = [Role::Missed, Role::Newer, Role::Cleared];
         let (symptom, other) = match explanation.cause {
-            explain::Cause::StaleRead => (Symptom::Stale, with(&missed)),
-            explain::Cause::LostUpdate => match with(&[Role::Took]) {
+            Cause::StaleRead => (Symptom::Stale, with(&missed)),
+            Cause::LostUpdate => match with(&[Role::Took]) {
                 Some(took) => (Symptom::LostUpdate, Some(took)),
                 None => (Symptom::Lost, with(&missed)),
             },
-            explain::Cause::DuplicateEffect => (Symptom::Duplicated, with(&[Role::Made])),
-            explain::Cause::OutOfOrder | explain::Cause::OrderCycle => {
+            Cause::DuplicateEffect => (Symptom::Duplicated, with(&[Role::Made])),
+            Cause::OutOfOrder | Cause::OrderCycle => {
                 (Symptom::Reordered, with(&[Role::Newer, Role::Other, Role::Made]))
             }
-            explain::Cause::ReadOfFailedWrite => {
-                (Symptom::FailedWriteVisible, with(&[Role::Failed]))
-            }
-            explain::Cause::ValueFromNowhere => (Symptom::UnwrittenValue, None),
-            explain::Cause::ValueFromTheFuture => (Symptom::UnwrittenValue, with(&[Role::Later])),
-            explain::Cause::TwoOwners | explain::Cause::NotHeld => {
+            Cause::ReadOfFailedWrite => (Symptom::FailedWriteVisible, with(&[Role::Failed])),
+            Cause::ValueFromNowhere => (Symptom::UnwrittenValue, None),
+            Cause::ValueFromTheFuture => (Symptom::UnwrittenValue, with(&[Role::Later])),
+            Cause::TwoOwners | Cause::NotHeld => {
                 (Symptom::TwoOwners, with(&[Role::Same, Role::Other]))
             }
             _ => (Symptom::Other, with(&missed)),
@@ -98,8 +97,8 @@ impl Conflict {
         Conflict { symptom, observer: explanation.operation, other }
     }
 
-    fn of_transactions(row: &Row, violation: &transactions::Violation) -> Option<Self> {
-        use transactions::Anomaly;
+    fn of_transactions(row: &Row, violation: &Violation) -> Option<Self> {
+        use rashomon_checker::internal::transactions::anomaly::Anomaly;
         let symptom = match violation.anomaly {
             Anomaly::StaleRead | Anomaly::NonMonotonicRead | Anomaly::CausalityViolation => {
                 Symptom::Stale

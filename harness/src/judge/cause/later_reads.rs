@@ -2,9 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use rashomon_checker::history::{History, Operation, Outcome, Value};
+use rashomon_checker::History;
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::history::operation::{Operation, Outcome};
 
-use crate::operation::{TRANSACTION, steps};
+use crate::operation::transaction::{TRANSACTION, steps};
 
 /// What later reads show about a missed write.
 #[derive(Clone, Debug)]

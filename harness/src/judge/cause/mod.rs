@@ -32,13 +32,13 @@ mod tests;
 
 use std::borrow::Cow;
 
+use rashomon_checker::History;
 use rashomon_checker::consistency::Guarantee;
-use rashomon_checker::history::History;
-use rashomon_checker::verdict::Counterexample;
+use rashomon_checker::internal::verdict::counterexample::Counterexample;
+use rashomon_checker::internal::verdict::guarantees::{self, LINEARIZABLE, Row};
 use serde::{Deserialize, Serialize};
 
-use crate::guarantees::{self, LINEARIZABLE, Row};
-use crate::results::Coverage;
+use crate::results::statistics::Coverage;
 use builder::CauseBuilder;
 use conflict::Conflict;
 
@@ -131,13 +131,6 @@ impl Cause {
                 self.look_for.push(suspect);
             }
         }
-    }
-
-    /// Creates a diagnosis for an invariant violation that clients did not observe. `suspects`
-    /// names the likely bugs. Returns `None` if none of the names is known.
-    pub fn suspecting(suspects: &[&str]) -> Option<Self> {
-        let look_for = suspects::find_by_names(suspects);
-        (!look_for.is_empty()).then(|| Cause { because: Vec::new(), look_for })
     }
 
     /// Returns the facts about the cluster as one paragraph.

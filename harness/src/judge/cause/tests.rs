@@ -1,14 +1,20 @@
 //! Tests the diagnosis of small, hand-written histories.
 
-use rashomon_checker::consistency;
-use rashomon_checker::history::{Format, read_bytes};
-use rashomon_checker::linearizability::{Options, Verdict, check};
+use rashomon_checker::history::Format;
+use rashomon_checker::internal::consistency::options;
+use rashomon_checker::internal::history::event::Event;
+use rashomon_checker::internal::history::read::read_bytes;
+use rashomon_checker::internal::linearizability::check;
+use rashomon_checker::internal::linearizability::verdict::Verdict;
+use rashomon_checker::internal::verdict::check::isolation;
+use rashomon_checker::internal::verdict::counterexample::Counterexample;
+use rashomon_checker::internal::verdict::guarantees::GuaranteeCheck;
+use rashomon_checker::verdict::Guarantees;
+use rashomon_checker::{History, Options};
 use rashomon_nemesis::{Action, FileFault, Shutdown};
 
 use super::*;
-use crate::guarantees::{GuaranteeCheck, Guarantees};
-use crate::isolation;
-use crate::judge::coverage;
+use crate::judge::coverage::coverage;
 
 /// Returns the events of a successful operation served by `node`. Times are in milliseconds.
 fn operation(
@@ -58,7 +64,7 @@ fn leader_event(node: &str, term: u32, at: u32) -> Vec<(u32, String)> {
     vec![(at, line)]
 }
 
-fn events(parts: Vec<Vec<(u32, String)>>) -> Vec<rashomon_checker::history::Event> {
+fn events(parts: Vec<Vec<(u32, String)>>) -> Vec<Event> {
     let mut lines: Vec<(u32, String)> = parts.into_iter().flatten().collect();
     lines.sort_by_key(|(at, _)| *at);
     let text: String = lines.into_iter().map(|(_, line)| line + "\n").collect();
@@ -70,16 +76,12 @@ fn diagnose(parts: Vec<Vec<(u32, String)>>, guarantees: &str, system: &str) -> C
     diagnose_events(&events(parts), guarantees, system)
 }
 
-fn diagnose_events(
-    events: &[rashomon_checker::history::Event],
-    guarantees: &str,
-    system: &str,
-) -> Cause {
+fn diagnose_events(events: &[Event], guarantees: &str, system: &str) -> Cause {
     let history = History::from_events(events).expect("a history");
     let given: Guarantees = guarantees.parse().expect("guarantees");
     let verdict = check(&history, &"register".parse().expect("a model"), &Options::default());
     let verdict = verdict.expect("operations of a register");
-    let options = consistency::Options::default();
+    let options = options::Options::default();
     let guarantee_check = GuaranteeCheck { guarantees: &given, all: false, options: &options };
     let rows = guarantee_check.rows(&history, given.linearizable.then_some(&verdict));
     let finding = match &verdict {
@@ -470,8 +472,8 @@ fn lease_reads_are_detected_only_from_the_setting() {
 
 #[test]
 fn naming_the_nodes_changes_only_the_names_in_a_diagnosis() {
-    use crate::run::NodeNames;
     use crate::run::entry::Entry;
+    use crate::run::node_names::NodeNames;
 
     let faults = [
         "cut n2 | n1, n3",
@@ -489,7 +491,7 @@ fn naming_the_nodes_changes_only_the_names_in_a_diagnosis() {
     ];
     let names = ["db-n3", "leader", "redis.a_"].map(str::to_owned);
     let names = NodeNames::with_legend(names.into(), [].into());
-    let rename = |event: &rashomon_checker::history::Event| {
+    let rename = |event: &Event| {
         let event = event.clone();
         let node = event.node.map(|node| names.rename_in_text(&node).into());
         let (process, kind, f, key) = (event.process, event.kind, event.f, event.key);
@@ -510,7 +512,8 @@ fn naming_the_nodes_changes_only_the_names_in_a_diagnosis() {
 
 #[test]
 fn a_violated_invariant_replaces_circumstantial_suggestions_and_is_quoted_whole() {
-    let mut cause = Cause::suspecting(&["unsynced", "sent-again"]).unwrap();
+    let look_for = suspects::find_by_names(&["unsynced", "sent-again"]);
+    let mut cause = Cause { because: Vec::new(), look_for };
     let what = "x".repeat(300);
     cause.add_invariant_violation(&what, &[]);
     assert_eq!(suspect_names(&cause), ["sent-again"]);

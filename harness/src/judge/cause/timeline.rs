@@ -3,12 +3,13 @@
 
 use std::collections::BTreeSet;
 
+use rashomon_checker::internal::common::sort;
 use rashomon_nemesis::{Action, Node, NodeFault, Shutdown};
 
 use super::formatting::format_time;
 use super::nodes::{AffectedComponent, EffectKind, FaultEffect, effect_on_node};
-use crate::facts::Observed;
-use crate::results::Coverage;
+use crate::facts::faults::Observed;
+use crate::results::statistics::Coverage;
 use crate::run::fault_log::{BIT_ROT, FaultSpan, Injected, LeaderChange};
 
 /// A time interval, in nanoseconds since the start of the run.
@@ -302,7 +303,7 @@ impl<'a> ClusterTimeline<'a> {
             has_started.then_some(Restart { nodes, how: *how, time_ns })
         };
         let mut restarts: Vec<Restart> = self.faults.iter().filter_map(restart).collect();
-        rashomon_checker::sort::by(&mut restarts, |restart| restart.time_ns);
+        sort::by(&mut restarts, |restart| restart.time_ns);
         restarts
     }
 

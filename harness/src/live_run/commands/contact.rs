@@ -7,13 +7,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use rashomon_checker::verdict::{Finding, FindingKind};
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 use rashomon_nemesis::{Action, Node, Shutdown};
 
 use crate::judge::evidence::injection_end;
-use crate::run::NodeNames;
 use crate::run::fault_log::FaultSpan;
-use crate::system::{CommandEnvironment, Peer};
+use crate::run::node_names::NodeNames;
+use crate::system::command_environment::{CommandEnvironment, Peer};
 
 /// Maximum age of the last sample while commands run. It matters only for long executions.
 const MAX_SAMPLE_AGE: Duration = Duration::from_secs(1);
@@ -305,7 +305,10 @@ fn faulted_nodes<'a>(faults: impl Iterator<Item = &'a EffectiveFault>) -> BTreeS
 
 #[cfg(test)]
 mod tests {
+    use rashomon_nemesis::Node;
+
     use super::*;
+    use crate::system::command_environment::Peer;
 
     /// Returns what is missing after `story`, whose words are these events:
     ///

@@ -15,7 +15,7 @@
 mod contact;
 mod gaps;
 mod outage_window;
-mod pool;
+pub(crate) mod pool;
 mod property_log;
 mod results;
 
@@ -25,25 +25,26 @@ use std::time::{Duration, Instant};
 use rand::RngExt;
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand_chacha::ChaCha8Rng;
-use rashomon_checker::verdict::{Finding, FindingKind};
-use rashomon_nemesis::QuietRequest;
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
+use rashomon_nemesis::internal::os::exchange::QuietRequest;
 use tokio::sync::{mpsc, watch};
 
 use self::contact::{ContactLog, EffectiveFault, MissingContact};
-pub(super) use self::pool::CommandPool;
-use self::pool::Completion;
+use self::pool::{CommandPool, Completion};
 use super::driver::FindingLog;
 use super::live::Watcher;
 use crate::judge::warnings;
 use crate::plan::Plan;
 use crate::plan::streams::{Stream, stream};
-use crate::run::run_dir::RunDir;
-use crate::run::{Run, RunStatus, fault_log};
+use crate::run::fault_log;
+use crate::run::live_hooks::RunStatus;
+use crate::run::machine::Run;
+use crate::run_files::run_dir::RunDir;
+use crate::workload::commands::Commands;
 use crate::workload::commands::operations::unix_time;
+use crate::workload::commands::properties::PropertyKind;
 use crate::workload::commands::schedule::{CommandSchedule, of_kind};
-use crate::workload::commands::{
-    CommandKind, Commands, PropertyKind, TestCommand, misspelt_checker,
-};
+use crate::workload::commands::template::{CommandKind, TestCommand, misspelt_checker};
 
 /// Maximum time to wait for a service to report that its setup is complete.
 const SETUP_TIMEOUT: Duration = Duration::from_secs(30);

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
-use crate::run::RunStatus;
+use crate::run::live_hooks::RunStatus;
 
 /// Maximum time for one attempt to connect to a node.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -136,6 +136,7 @@ impl OutageWindow {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::run::live_hooks::RunStatus;
 
     #[test]
     fn a_recovery_needs_both_its_margin_and_a_command_that_passes() {

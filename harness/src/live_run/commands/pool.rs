@@ -10,8 +10,12 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use rashomon_checker::verdict::{Finding, FindingKind};
-use rashomon_nemesis::{ChangeNotifier, Exchange, Guest, GuestCommand, Node, Outbox, QuietRequest};
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
+use rashomon_nemesis::Node;
+use rashomon_nemesis::internal::os::exchange::tail::ChangeNotifier;
+use rashomon_nemesis::internal::os::exchange::{Exchange, Outbox, QuietRequest};
+use rashomon_nemesis::internal::os::guest::{Guest, GuestCommand};
+use rashomon_nemesis::internal::os::journal::MARK;
 
 use super::outage_window::OutageWindow;
 use super::property_log::{PropertyLog, quote};
@@ -20,18 +24,22 @@ use crate::live_run::driver::SharedCluster;
 use crate::live_run::live::Tally;
 use crate::live_run::stalls::{StallAllowance, Stalls};
 use crate::plan::Plan;
-use crate::run::NodeNames;
-use crate::run::run_dir::RunDir;
-use crate::system::redaction::{redact, redact_log};
-use crate::system::{CommandEnvironment, Excuse, System};
+use crate::run::machine::WATCH_INTERVAL;
+use crate::run::node_names::NodeNames;
+use crate::run_files::redaction::{redact, redact_log};
+use crate::run_files::run_dir::RunDir;
+use crate::system::System;
+use crate::system::command_environment::{CommandEnvironment, Excuse};
 use crate::workload::commands::assertion_stream::{AssertionStream, Writer};
-use crate::workload::commands::executions::{EndedExecution, ExecutionLog};
+use crate::workload::commands::executions::{EndedExecution, ExecutionLog, ExecutionOutcome};
 use crate::workload::commands::operations::{CommandOperations, unix_time};
+use crate::workload::commands::outages::Outages;
 use crate::workload::commands::output::Output;
-use crate::workload::commands::test_results::{JunitFiles, RunnerSettings, TestReport};
-use crate::workload::commands::{
-    CommandKind, Commands, ExecutionOutcome, LOG_FILE, Outages, TestCommand,
-};
+use crate::workload::commands::template::{CommandKind, TestCommand};
+use crate::workload::commands::test_results::TestReport;
+use crate::workload::commands::test_results::junit::JunitFiles;
+use crate::workload::commands::test_results::runner_variables::RunnerSettings;
+use crate::workload::commands::{Commands, LOG_FILE};
 
 /// Interval at which running commands are polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -261,7 +269,7 @@ impl<'a> CommandPool<'a> {
         paths.extend(data.clone().map(|data| ("RASHOMON_DATA", data)));
         // The mark lets `rashomon heal` find the command after a SIGKILL of the harness.
         let journal = std::path::absolute(self.directory.leases()).ok().filter(|_| !is_in_node);
-        paths.extend(journal.map(|it| (rashomon_nemesis::MARK, it)));
+        paths.extend(journal.map(|it| (MARK, it)));
         let texts = [
             ("RASHOMON_NODES", addresses.join(",")),
             ("RASHOMON_SEED", self.plan.seed.to_string()),
@@ -285,7 +293,7 @@ impl<'a> CommandPool<'a> {
     /// Waits until it is time to [poll](Self::poll) again.
     pub(super) async fn wait(&self) {
         let has_commands = self.plan.workload.commands().is_some();
-        let interval = if has_commands { POLL_INTERVAL } else { crate::run::WATCH_INTERVAL };
+        let interval = if has_commands { POLL_INTERVAL } else { WATCH_INTERVAL };
         tokio::select! {
             () = tokio::time::sleep(interval) => {}
             () = self.notifier.changed() => tokio::task::yield_now().await,

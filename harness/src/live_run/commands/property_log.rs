@@ -4,14 +4,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
-use rashomon_checker::verdict::{Finding, FindingKind};
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 
-use crate::facts::{OUTPUT_HEADING, at_time};
-use crate::run::nanoseconds;
+use crate::facts::findings::{OUTPUT_HEADING, at_time};
+use crate::run::machine::nanoseconds;
+use crate::workload::commands::assertion::{Assertion, Message};
 use crate::workload::commands::output::Output;
-use crate::workload::commands::{
-    Assertion, FAILED_COMMAND, Failure, LOG_FILE, Message, Properties, PropertyKind, TestResults,
-};
+use crate::workload::commands::properties::{Failure, Properties, PropertyKind};
+use crate::workload::commands::test_results::TestResults;
+use crate::workload::commands::{FAILED_COMMAND, LOG_FILE};
 
 /// Number of lines of a command's output that a finding quotes.
 const QUOTED_LINES: usize = 12;

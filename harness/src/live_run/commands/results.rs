@@ -10,20 +10,23 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
-use rashomon_checker::verdict::{Finding, FindingKind};
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 
 use super::gaps::CommandGaps;
 use super::outage_window::OutageWindow;
 use super::property_log::{PropertyLog, ReportedFailure, quote};
-use crate::system::Excuse;
+use crate::system::command_environment::Excuse;
 use crate::text::figures::many;
+use crate::workload::commands::FAILED_COMMAND;
+use crate::workload::commands::executions::ExecutionOutcome;
 use crate::workload::commands::outages::{Coverage, Outages, SUGGESTION, looks_like_outage};
 use crate::workload::commands::output::{Output, shortened};
 use crate::workload::commands::test_output::FAILED_TEST;
-use crate::workload::commands::test_results::{
-    JunitFiles, TestFailure, TestReport, UsualMessages, junit_advice, message_template,
-};
-use crate::workload::commands::{ExecutionOutcome, FAILED_COMMAND};
+use crate::workload::commands::test_results::earlier::UsualMessages;
+use crate::workload::commands::test_results::junit::JunitFiles;
+use crate::workload::commands::test_results::message::message_template;
+use crate::workload::commands::test_results::runner_variables::junit_advice;
+use crate::workload::commands::test_results::{TestFailure, TestReport};
 
 /// The message of LeakSanitizer in a traced command that has replaced the supervisor's options.
 const LEAK_CHECK_FAILURE: &str = "LeakSanitizer does not work under ptrace";

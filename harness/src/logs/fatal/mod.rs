@@ -6,19 +6,17 @@
 
 mod frames;
 mod python;
-mod reason;
-mod shapes;
+pub mod reason;
+pub(crate) mod shapes;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeSet;
 
-use rashomon_checker::text::prefix_within;
+use rashomon_checker::internal::common::text::prefix_within;
 
 use super::severity;
-pub use reason::{exit_report, stated_reason};
 use shapes::Shape;
-pub(super) use shapes::is_assertion;
 
 /// Maximum number of frames that identify a failure.
 const MAX_FRAMES: usize = 3;

@@ -1,6 +1,7 @@
 use proptest::prelude::*;
 
 use super::*;
+use crate::logs::fatal::reason::stated_reason;
 
 const SAMPLES: &str = include_str!("samples.txt");
 const MARK: &str = ">>>> ";

@@ -1,10 +1,14 @@
 //! Starts the action that injects or heals a fault, and records its result.
 
-use rashomon_nemesis::{Action, FileFault, KeptFaults, Resolved};
+use rashomon_nemesis::internal::language::action::Resolved;
+use rashomon_nemesis::internal::language::fault::node_fault::KeptFaults;
+use rashomon_nemesis::{Action, FileFault};
 
 use super::{FaultScheduler, HealStep, OpenFault, RunningFaultCommand};
+use crate::run::effects::Effect;
+use crate::run::fault_log;
+use crate::run::machine::EffectQueue;
 use crate::run::orders::Task;
-use crate::run::{Effect, EffectQueue, fault_log};
 use crate::system::Applied;
 
 impl FaultScheduler {

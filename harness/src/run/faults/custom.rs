@@ -4,9 +4,12 @@ use std::time::Duration;
 
 use rashomon_nemesis::Node;
 
-use super::{DirectiveRequest, FaultScheduler};
+use super::FaultScheduler;
+use super::directives::DirectiveRequest;
 use crate::run::crash_points::CUSTOM;
-use crate::run::{Alarm, EffectQueue, fault_log, nanoseconds};
+use crate::run::effects::Alarm;
+use crate::run::fault_log;
+use crate::run::machine::{EffectQueue, nanoseconds};
 
 /// A custom fault on one node, from its injection until it is healed.
 #[derive(Clone, Debug)]

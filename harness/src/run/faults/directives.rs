@@ -8,17 +8,24 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use rashomon_nemesis::{
-    CallError, CrashPoint, Directive, Fault, Node, NodeSet, Shutdown, Step, TextDuration, Then,
-    When,
-};
+use rashomon_nemesis::internal::language::directive::{Directive, Then, When};
+use rashomon_nemesis::internal::language::fault::Fault;
+use rashomon_nemesis::internal::language::fault::crash_point::{CallError, CrashPoint};
+use rashomon_nemesis::internal::language::nodes::NodeSet;
+use rashomon_nemesis::internal::language::schedule::Step;
+use rashomon_nemesis::internal::language::syntax::TextDuration;
+use rashomon_nemesis::{Node, Shutdown};
 
-use super::{CrashPointTurnState, FaultCommand, FaultScheduler, RunningFaultCommand};
+use super::spacing::CrashPointTurnState;
+use super::{FaultCommand, FaultScheduler, RunningFaultCommand};
+use crate::facts::faults::describe_stack;
 use crate::run::crash_points::{self, ADMIN, CRASH_POINT, DISK_ERROR};
-use crate::run::{Alarm, EffectQueue, fault_log, nanoseconds};
+use crate::run::effects::Alarm;
+use crate::run::fault_log;
+use crate::run::machine::{EffectQueue, nanoseconds};
 
 /// A request for a crash point, admin action or custom fault, from the run to the live driver.
-/// These are separate from the public [`Effect`](crate::run::Effect)s.
+/// These are separate from the public [`Effect`](crate::run::effects::Effect)s.
 #[derive(Debug)]
 pub(crate) enum DirectiveRequest {
     /// Arm a crash point. The driver responds with [`DirectiveReport::Armed`], and later with
@@ -491,7 +498,7 @@ impl FaultScheduler {
         out.requests.push_back(DirectiveRequest::Release { step: number, error: None });
         self.sequence.on_crash_point_closed(number);
         if let Some(held) = &point.held {
-            let observed = crate::facts::describe_stack(&held.stack);
+            let observed = describe_stack(&held.stack);
             out.record(fault_log::healed(held.fault, point.suspends_or_injects_fault(), &observed));
             return self.on_crash_point_finished(
                 number,

@@ -5,14 +5,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rashomon_nemesis::{
-    Action, Direction, Grudge, LinkFault, Node, NodeFault, Part, Resolved, Shutdown,
-};
+use rashomon_nemesis::internal::language::action::Resolved;
+use rashomon_nemesis::{Action, Direction, Grudge, LinkFault, Node, NodeFault, Part, Shutdown};
 
 use super::{FaultCommand, FaultScheduler, HealAction, OpenFault};
-use crate::run::EffectQueue;
 use crate::run::clients::Completion;
 use crate::run::failover::Failover;
+use crate::run::machine::EffectQueue;
 
 /// The step number of a fault that is not part of the plan.
 const NO_STEP: usize = usize::MAX;
@@ -340,6 +339,8 @@ fn lost_minority(
 
 #[cfg(test)]
 mod tests {
+    use rashomon_nemesis::{Grudge, Node};
+
     use super::*;
 
     #[test]

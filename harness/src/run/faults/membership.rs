@@ -2,13 +2,18 @@
 
 use std::collections::BTreeSet;
 
-use rashomon_checker::verdict::{Finding, FindingKind};
-use rashomon_nemesis::{Action, FaultKind, Node, NodeSet};
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
+use rashomon_nemesis::internal::language::nodes::NodeSet;
+use rashomon_nemesis::{Action, FaultKind, Node};
 
 use super::{FaultScheduler, OpenFault, RequestCounts, RunningFaultCommand};
+use crate::facts::faults::NODES_LEFT;
+use crate::run::effects::Effect;
+use crate::run::fault_log;
+use crate::run::machine::EffectQueue;
 use crate::run::orders::{FinishedRequest, Member, Reply, Task};
-use crate::run::{Effect, EffectQueue, fault_log};
-use crate::system::{Applied, Membership};
+use crate::system::Applied;
+use crate::system::cluster_state::Membership;
 
 impl FaultScheduler {
     /// Returns whether the system may reject a request whose change has already happened.
@@ -213,7 +218,7 @@ impl FaultScheduler {
             _ => false,
         };
         for OpenFault { id, took_effect, .. } in self.open.extract_if(.., is_over) {
-            out.record(fault_log::healed(id, took_effect, crate::facts::NODES_LEFT));
+            out.record(fault_log::healed(id, took_effect, NODES_LEFT));
         }
     }
 

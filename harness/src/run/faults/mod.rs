@@ -5,10 +5,10 @@
 
 mod actions;
 mod custom;
-mod directives;
-mod failovers;
+pub(crate) mod directives;
+pub(crate) mod failovers;
 mod membership;
-mod pacing;
+pub(crate) mod pacing;
 mod quiet;
 mod roles;
 mod sequence;
@@ -20,22 +20,27 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::iter::Peekable;
 use std::time::Duration;
 
-use rashomon_nemesis::{
-    Action, Cluster, Directive, Fault, FaultPlan, KeptFaults, Node, NodeSet, Part, Resolved, Scope,
-    Step, Steps, Trigger,
-};
+use rashomon_nemesis::internal::language::action::Resolved;
+use rashomon_nemesis::internal::language::directive::Directive;
+use rashomon_nemesis::internal::language::fault::Fault;
+use rashomon_nemesis::internal::language::fault::node_fault::KeptFaults;
+use rashomon_nemesis::internal::language::nodes::{Cluster, NodeSet};
+use rashomon_nemesis::internal::language::schedule::{Scope, Step, Trigger};
+use rashomon_nemesis::internal::random::plan::Steps;
+use rashomon_nemesis::{Action, FaultPlan, Node, Part};
 
 use super::active_faults::ActiveFaults;
 use super::clients::Completion;
+use super::effects::{Alarm, Effect, Query};
+use super::fault_log;
+use super::machine::{EffectQueue, WATCH_INTERVAL, nanoseconds};
 use super::orders::RequestTracker;
-use super::{Alarm, Effect, EffectQueue, Query, WATCH_INTERVAL, fault_log, nanoseconds};
 use crate::plan::Plan;
-use crate::system::{Applied, Leader, Profile};
+use crate::system::profile::Profile;
+use crate::system::{Applied, Leader};
 use directives::Directives;
-pub(crate) use directives::{DirectiveReport, DirectiveRequest};
-pub(super) use failovers::{Failovers, Obligation};
+use failovers::Failovers;
 use pacing::Pacing;
-pub(crate) use pacing::longest_failover;
 use quiet::QuietPeriod;
 use roles::RoleTracker;
 use sequence::{Sequence, depends_on_leader};

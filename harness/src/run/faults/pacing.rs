@@ -8,12 +8,15 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use rashomon_nemesis::{Node, Pick, Resolved};
+use rashomon_nemesis::Node;
+use rashomon_nemesis::internal::language::action::Resolved;
+use rashomon_nemesis::internal::language::nodes::Pick;
 
 use super::FaultScheduler;
 use crate::plan::Plan;
+use crate::run::effects::Alarm;
 use crate::run::failover::Failover;
-use crate::run::{Alarm, EffectQueue, nanoseconds};
+use crate::run::machine::{EffectQueue, nanoseconds};
 use crate::system::System;
 
 /// The longest wait for a store that does not declare its election time.

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use super::FaultScheduler;
-use crate::run::{EffectQueue, nanoseconds};
+use crate::run::machine::{EffectQueue, nanoseconds};
 
 /// The state of the latest quiet period. Times are in nanoseconds.
 #[derive(Clone, Copy, Debug, Default)]

@@ -2,7 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rashomon_nemesis::{Action, Fault, Grudge, LinkFault, Node, NodeFault, NodeSet, Part, Roles};
+use rashomon_nemesis::internal::language::fault::Fault;
+use rashomon_nemesis::internal::language::nodes::NodeSet;
+use rashomon_nemesis::internal::language::role::Roles;
+use rashomon_nemesis::{Action, Grudge, LinkFault, Node, NodeFault, Part};
 
 use super::FaultScheduler;
 

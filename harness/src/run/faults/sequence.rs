@@ -6,13 +6,20 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use rashomon_nemesis::{Directive, Event, Fault, FaultPlan, Node, Pick, Role, Wait};
+use rashomon_nemesis::internal::language::directive::Directive;
+use rashomon_nemesis::internal::language::fault::Fault;
+use rashomon_nemesis::internal::language::nodes::Pick;
+use rashomon_nemesis::internal::language::role::Role;
+use rashomon_nemesis::internal::language::wait::{Event, Wait};
+use rashomon_nemesis::{FaultPlan, Node};
 
 use super::{FaultCommand, FaultScheduler};
+use crate::facts::faults::describe_steps_left;
 use crate::run::clients::Completion;
-use crate::run::fault_log::SEQUENCE;
-use crate::run::{Alarm, EffectQueue, fault_log, nanoseconds};
-use crate::system::Profile;
+use crate::run::effects::Alarm;
+use crate::run::fault_log::{self, SEQUENCE};
+use crate::run::machine::{EffectQueue, nanoseconds};
+use crate::system::profile::Profile;
 use crate::text::figures::many;
 
 /// The progress of the sequence.
@@ -233,7 +240,7 @@ impl FaultScheduler {
             let steps = many(remaining.len(), "step");
             let sentence = format!("the workload ended with {steps} of the sequence left");
             let fault = self.record_directive_fault(SEQUENCE, *first, None, &sentence, out);
-            let observed = crate::facts::describe_steps_left(remaining.len());
+            let observed = describe_steps_left(remaining.len());
             out.record(fault_log::healed(fault, false, &observed));
         }
     }

@@ -6,7 +6,8 @@
 //! the store's recovery, and a crash point that is never reached costs no time.
 
 use super::FaultScheduler;
-use crate::run::{Alarm, EffectQueue, nanoseconds};
+use crate::run::effects::Alarm;
+use crate::run::machine::{EffectQueue, nanoseconds};
 
 /// The state that lets only one crash point fire at a time. `Taken` and `Recovering` hold the index
 /// of the step that fired last.

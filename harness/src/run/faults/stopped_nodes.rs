@@ -7,10 +7,14 @@
 
 use std::collections::BTreeSet;
 
-use rashomon_nemesis::{Action, Fault, Node, NodeSet, Pick, Role, Shutdown};
+use rashomon_nemesis::internal::language::fault::Fault;
+use rashomon_nemesis::internal::language::nodes::{NodeSet, Pick};
+use rashomon_nemesis::internal::language::role::Role;
+use rashomon_nemesis::{Action, Node, Shutdown};
 
-use super::{DirectiveRequest, FaultScheduler, RunningFaultCommand};
-use crate::run::EffectQueue;
+use super::directives::DirectiveRequest;
+use super::{FaultScheduler, RunningFaultCommand};
+use crate::run::machine::EffectQueue;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct StoppedNodes {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use rashomon_nemesis::Node;
 
-use crate::run::{Run, nanoseconds};
+use crate::run::machine::{Run, nanoseconds};
 
 /// The number of writes that a node must have failed to accept, before it is given up.
 pub(super) const MIN_ATTEMPTS: u32 = 3;
@@ -117,6 +117,8 @@ impl Run {
 
 #[cfg(test)]
 mod tests {
+    use rashomon_nemesis::Node;
+
     use super::*;
 
     #[test]

@@ -8,10 +8,13 @@
 
 use std::collections::BTreeSet;
 
+use rashomon_checker::internal::common::sort;
 use rashomon_nemesis::Node;
 
 use super::final_writes::{FinalWrites, NextWrite};
-use crate::run::{Effect, Recovery, Run};
+use crate::run::effects::Effect;
+use crate::run::machine::Run;
+use crate::run::recovery::Recovery;
 
 /// The least time that a node gets to rejoin, as a multiple of the time that its exclusion took.
 const REJOIN_FACTOR: u64 = 2;
@@ -238,9 +241,7 @@ impl Run {
         let untested = never_needed(&members, &rounds.tried);
         let leader = self.faults.leader().or(liveness.writers.last_answered);
         let mut order: Vec<Node> = members.iter().copied().collect();
-        rashomon_checker::sort::by(&mut order, |node| {
-            (untested.contains(node), leader == Some(*node))
-        });
+        sort::by(&mut order, |node| (untested.contains(node), leader == Some(*node)));
         let ideal: BTreeSet<Node> = order.into_iter().take(size).collect();
         let is_useful = |minority: &&BTreeSet<Node>| {
             size > 0

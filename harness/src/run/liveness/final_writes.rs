@@ -10,9 +10,9 @@ use rashomon_checker::history::Value;
 use rashomon_nemesis::Node;
 
 use super::writers::RETRY_DELAY;
-use crate::facts::WarningKind::UnwritableKeys;
+use crate::facts::notes::WarningKind::UnwritableKeys;
 use crate::operation::Operation;
-use crate::run::{EffectQueue, nanoseconds};
+use crate::run::machine::{EffectQueue, nanoseconds};
 use crate::text::figures::many;
 
 /// Time for which the keys may reject writes, unless the user has set a recovery timeout.

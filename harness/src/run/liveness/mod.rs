@@ -14,17 +14,20 @@ mod writers;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use rashomon_checker::verdict::{Finding, FindingKind};
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 use rashomon_nemesis::{FaultPlan, Node};
 
 use super::clients::Completion;
 use super::failover::Failover;
-use super::faults::{Failovers, Obligation};
-use super::{Run, fault_log, longest_failover, nanoseconds};
-use crate::facts::at_time;
-use crate::judge::MAJORITY_STALLED;
+use super::fault_log;
+use super::faults::failovers::{Failovers, Obligation};
+use super::faults::pacing::longest_failover;
+use super::machine::{Run, nanoseconds};
+use crate::facts::findings::at_time;
+use crate::judge::violation::MAJORITY_STALLED;
 use crate::operation::Answer;
-use crate::plan::{Hosting, Plan};
+use crate::plan::Plan;
+use crate::plan::capabilities::Hosting;
 use crate::run_files::redaction::redact;
 use crate::system::System;
 use crate::text::figures::span;

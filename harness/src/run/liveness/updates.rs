@@ -3,11 +3,14 @@
 use std::collections::VecDeque;
 
 use rashomon_checker::history::Value;
+use rashomon_checker::internal::common::sort;
 use rustc_hash::FxHashMap;
 
 use crate::facts::is_mismatch;
-use crate::operation::{Operation, Outcome, Step, TRANSACTION};
-use crate::workload::{LOCKS, ONE_OBJECT, WorkloadName};
+use crate::operation::transaction::{Step, TRANSACTION};
+use crate::operation::{Operation, Outcome};
+use crate::workload::name::WorkloadName;
+use crate::workload::{LOCKS, ONE_OBJECT};
 
 /// Maximum number of keys that get a final write.
 const MAX_KEYS: usize = 1_000;
@@ -73,7 +76,7 @@ impl AcceptedUpdates {
             .drain()
             .filter(|(_, updates)| !updates.accepted.is_empty() && is_tested(updates))
             .collect();
-        rashomon_checker::sort::by(&mut keys, |(key, updates)| (!updates.is_suspect, key.clone()));
+        sort::by(&mut keys, |(key, updates)| (!updates.is_suspect, key.clone()));
         keys.into_iter().take(MAX_KEYS).map(|(key, updates)| (key, updates.accepted)).collect()
     }
 
@@ -153,7 +156,10 @@ pub(super) fn rejection(outcome: &Outcome) -> Option<&str> {
 
 #[cfg(test)]
 mod tests {
+    use rashomon_checker::internal::consistency::objects::MISMATCH;
+
     use super::*;
+    use crate::workload::name::WorkloadName;
 
     #[test]
     fn writes_can_hide_only_from_workloads_that_name_every_key_they_see() {
@@ -170,7 +176,7 @@ mod tests {
     fn a_key_is_written_first_if_its_last_update_was_not_served() {
         for (outcome, first) in [
             (Outcome::Ok(Value::Nil), "a"),
-            (Outcome::Fail(format!("{}3", rashomon_checker::consistency::MISMATCH)), "a"),
+            (Outcome::Fail(format!("{}3", MISMATCH)), "a"),
             (Outcome::Fail("locked".into()), "b"),
             (Outcome::Info("timeout".into()), "b"),
         ] {

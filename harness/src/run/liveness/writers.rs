@@ -7,7 +7,9 @@ use rashomon_nemesis::Node;
 
 use crate::operation::{Answer, Operation};
 use crate::run::clients::Clients;
-use crate::run::{Effect, EffectQueue, nanoseconds};
+use crate::run::effects::Effect;
+use crate::run::liveness::updates;
+use crate::run::machine::{EffectQueue, nanoseconds};
 
 /// Delay before a rejected write is sent again.
 pub(super) const RETRY_DELAY: Duration = Duration::from_millis(100);
@@ -67,7 +69,7 @@ impl Writers {
         now: u64,
     ) -> Option<(Node, u64)> {
         let (node, writer) = self.by_node.iter_mut().find(|(_, writer)| writer.client == client)?;
-        match super::rejection(&answer.outcome) {
+        match updates::rejection(&answer.outcome) {
             Some(_) => writer.retry_at = now + nanoseconds(RETRY_DELAY),
             None => self.last_answered = Some(answer.node),
         }

@@ -6,6 +6,7 @@
 
 use std::{fs, io};
 
+use rashomon_checker::internal::common::sort;
 use serde::{Deserialize, Serialize};
 
 use crate::run_files::run_dir::RunDir;
@@ -162,7 +163,7 @@ impl ProbeLog {
     /// Computes the lag of each write, and the time to agree after each period with faults.
     pub(crate) fn delays(&self) -> Delays {
         let mut writes: Vec<&ProbedWrite> = self.writes.iter().collect();
-        rashomon_checker::sort::by(&mut writes, |write| write.invoked_ns);
+        sort::by(&mut writes, |write| write.invoked_ns);
         let is_extra =
             |write: &ProbedWrite| self.extended_ns.is_some_and(|ns| write.invoked_ns >= ns);
         let is_unseen = |write: &&&ProbedWrite| !write.has_appeared() && !is_extra(write);

@@ -7,7 +7,7 @@
 //! The oldest write that a node lacks determines both the worst lag and the time to agree, so that one
 //! is read most often. The others share a fixed rate of reads, which limits the load on the store.
 
-mod log;
+pub mod log;
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -16,15 +16,15 @@ use std::time::Duration;
 use rashomon_checker::history::Value;
 use rashomon_nemesis::Node;
 
-use super::recovery::RunPhase;
-use super::{Effect, EffectQueue, Recovery, Run, Worker, nanoseconds};
+use super::clients::Worker;
+use super::effects::Effect;
+use super::machine::{EffectQueue, Run, nanoseconds};
+use super::recovery::{Recovery, RunPhase};
 use crate::operation::{Answer, Operation, Outcome};
 use crate::plan::Plan;
 use crate::plan::models::is_maelstrom;
 use crate::workload::ONE_OBJECT;
-pub use log::ProbeLog;
-pub(crate) use log::{Delays, Ending, RESOLUTION_NS, Sample};
-use log::{FaultPeriod, ProbedWrite, Sighting};
+use log::{FaultPeriod, ProbeLog, ProbedWrite, RESOLUTION_NS, Sighting};
 
 const MILLISECOND: u64 = 1_000_000;
 /// The time between two writes. It is not round, so that they meet all phases of a periodic sync.

@@ -8,7 +8,7 @@
 use std::time::Duration;
 
 use super::{POLL_INTERVAL, RecoveryStage, RunPhase};
-use crate::run::{Run, nanoseconds};
+use crate::run::machine::{Run, nanoseconds};
 
 /// The wait for late writes. Times are in nanoseconds since the start of the run.
 #[derive(Debug, Default)]

@@ -6,7 +6,7 @@
 //! Progress means that the nodes reach a state not seen before, a membership change completes, or a
 //! key is read for the first time. Reading the same results again is not progress.
 
-mod late_writes;
+pub(crate) mod late_writes;
 mod overlapped_reads;
 mod rotation;
 mod survivors;
@@ -15,19 +15,23 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rashomon_checker::history::Value;
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
+use serde::Deserialize;
+use serde::Serialize;
 
+use super::effects::{Effect, Query};
+use super::fault_log;
 use super::final_reads::FinalReads;
-use super::{Effect, Query, Recovery, Run, fault_log, nanoseconds};
+use super::machine::{Run, nanoseconds};
+use crate::facts::recovery::UnsettledKind;
 use crate::operation::Outcome;
-use crate::system::{Ending, Unsettled};
-pub(crate) use late_writes::LateWriteOutcome;
-pub(super) use late_writes::LateWrites;
+use crate::system::Unsettled;
+use crate::system::cluster_state::Ending;
 use rotation::LateRotation;
 use survivors::PartialRecovery;
 
 /// Default time that a healed system may go without progress. It is generous, so that a slow
 /// machine does not cause a false violation.
-#[doc(hidden)]
 pub const PROGRESS_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum recovery time even with progress, because after some faults a store's state never stops
 /// changing.
@@ -638,5 +642,28 @@ impl Run {
         self.phase = RunPhase::Over;
         self.pause = u64::MAX;
         self.end_after_probe(Recovery { took_ms, missing });
+    }
+}
+
+/// The result of the recovery phase, which follows the healing of all faults.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Recovery {
+    /// Time until all nodes served requests and agreed, in milliseconds from the end of the
+    /// workload and of all faults. `None` if that never happened.
+    pub took_ms: Option<u64>,
+    /// The reason why the system had not recovered when the run stopped waiting.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub missing: Option<String>,
+}
+
+impl Recovery {
+    /// Returns a finding if the system did not recover.
+    pub(crate) fn finding(&self) -> Option<Finding> {
+        let missing = self.missing.as_ref()?;
+        let message = format!("after every fault was healed the store did not recover: {missing}");
+        let finding = Finding::new(FindingKind::NotRecovered, message);
+        let is_lost = UnsettledKind::read(missing) == UnsettledKind::DataLost;
+        Some(if is_lost { finding.named("data-missing") } else { finding })
     }
 }

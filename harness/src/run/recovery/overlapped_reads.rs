@@ -6,7 +6,7 @@
 
 use super::{READ_GAP, RecoveryStage};
 use crate::operation::Outcome;
-use crate::run::Run;
+use crate::run::machine::Run;
 
 impl Run {
     /// Starts the next read at every node that may go on.

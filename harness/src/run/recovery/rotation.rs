@@ -7,7 +7,7 @@
 //! then neither delay the recovery, nor be caused by a node that is still starting.
 
 use super::RecoveryStage;
-use crate::run::Run;
+use crate::run::machine::Run;
 
 /// Number of consecutive failed transfers after which a late rotation asks for no more.
 const FAILURES_MAX: u8 = 2;

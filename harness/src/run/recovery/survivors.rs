@@ -9,13 +9,17 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use rashomon_checker::verdict::{Finding, FindingKind};
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 use rashomon_nemesis::Node;
 
 use super::{POLL_INTERVAL, RecoveryStage, RunPhase};
-use crate::facts::UnsettledKind;
-use crate::run::{Effect, Query, Run, fault_log, nanoseconds};
-use crate::system::{Ending, Survivors, Unsettled};
+use crate::facts::recovery::UnsettledKind;
+use crate::run::effects::{Effect, Query};
+use crate::run::fault_log;
+use crate::run::machine::{Run, nanoseconds};
+use crate::system::Unsettled;
+use crate::system::cluster_state::Ending;
+use crate::system::cluster_state::Survivors;
 
 /// Time that the surviving nodes get to catch up after a violation, which covers an election.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);

@@ -3,10 +3,16 @@
 
 use std::collections::BTreeMap;
 
+use rashomon_checker::History;
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::history::event::{Event, EventType, Process};
+
+use super::driver::Completion;
 use super::*;
 use crate::operation::Operation;
-use driver::Completion;
-use rashomon_checker::history::{History, Value};
+use crate::plan::Plan;
+use crate::run::final_readers::FINAL_READERS;
+use crate::run::tests::driver::drive;
 
 /// Cycles through lost responses and indeterminate, failed and successful operations.
 #[derive(Default)]
@@ -133,7 +139,7 @@ fn a_pool_replaces_a_busy_client_with_an_idle_one_of_the_same_node() {
         let events = drive(&plan, &profile(), &mut IgnoresFirstClient).events;
         let invocations = events.iter().filter(|event| event.kind == EventType::Invoke);
         let processes = invocations.filter_map(|event| Some(client(event)?.0));
-        processes.filter(|process| *process < crate::run::FINAL_READERS).collect()
+        processes.filter(|process| *process < FINAL_READERS).collect()
     };
     assert_eq!(invoked(""), [1, 1], "without a pool, three reads are left out");
     let three_per_node = format!("pool {}", 3 * nodes);

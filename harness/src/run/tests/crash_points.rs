@@ -1,16 +1,26 @@
 //! Tests live runs with crash points and admin actions, against a mock cluster that logs its calls.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 use std::time::SystemTime;
 
-use rashomon_nemesis::{CrashPoint, Hit};
+use rashomon_checker::internal::history::read::read_bytes;
+use rashomon_checker::internal::verdict::finding::FindingKind;
+use rashomon_nemesis::internal::language::fault::crash_point::{CrashPoint, Hit};
+use rashomon_nemesis::{Action, Node};
 
 use super::*;
-use crate::operation::Outcome;
-use crate::run::live::{RunControl, run_and_record};
-use crate::run::run_dir::RunDir;
+use crate::live_run::live::{RunControl, run_and_record};
+use crate::operation::{Answer, Operation, Outcome};
+use crate::plan::Plan;
+use crate::run::crash_points::{RecordedHit, hits_in};
+use crate::run::tests::driver::drive;
+use crate::run_files::run_dir::RunDir;
+use crate::system::profile::Profile;
 use crate::system::*;
+use crate::system::{Applied, Leader, Unsettled};
 
 /// A mock cluster in which the last armed node immediately reaches every crash point, except the
 /// functions `never` and `missing`. Leader queries and stops block while a thread is suspended.
@@ -188,7 +198,7 @@ async fn run_live_on(mock: MockCluster, schedule: &str) -> RunRecord {
     let ending = ending.unwrap().unwrap();
     assert!(ending.failure.is_none(), "{:?}", ending.failure);
     let bytes = std::fs::read(directory.history()).unwrap();
-    let events = rashomon_checker::history::read_bytes(&bytes, "h.jsonl", None).unwrap().events;
+    let events = read_bytes(&bytes, "h.jsonl", None).unwrap().events;
     RunRecord {
         log: mock.log.lock().unwrap().clone(),
         faults: fault_log::faults(&events),

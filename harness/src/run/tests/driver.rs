@@ -4,21 +4,27 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use rashomon_checker::consistency::FINAL_READS;
-use rashomon_checker::history::{Event, Value};
-use rashomon_nemesis::{Action, CrashPoint, Node, Part};
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::consistency::objects::FINAL_READS;
+use rashomon_checker::internal::history::event::Event;
+use rashomon_nemesis::internal::language::fault::crash_point::CrashPoint;
+use rashomon_nemesis::{Action, Node, Part};
 
 use super::MS;
 use crate::operation::{Answer, Operation, Outcome};
 use crate::plan::Plan;
 use crate::retry::{Attempt, Next, RetryState};
+use crate::run::clients::Worker;
+use crate::run::effects::{Alarm, Effect, Input, Query};
+use crate::run::entry::Entry;
+use crate::run::faults::directives::{DirectiveReport, DirectiveRequest};
+use crate::run::machine::{Run, Verbosity};
 use crate::run::orders::{Member, Reply, Task};
-use crate::run::recorder::Entry;
-use crate::run::{
-    Alarm, DirectiveReport, DirectiveRequest, Effect, Input, Query, Recovery, Run, Verbosity,
-    Worker,
-};
-use crate::system::{Applied, Ended, Leader, Membership, Profile, Survivors, System, Unsettled};
+use crate::run::recovery::Recovery;
+use crate::system::cluster_state::Membership;
+use crate::system::cluster_state::Survivors;
+use crate::system::profile::Profile;
+use crate::system::{Applied, Ended, Leader, System, Unsettled};
 
 /// Virtual time after which a run is considered stuck.
 const MAX_RUN_TIME: u64 = 3_600_000 * MS;

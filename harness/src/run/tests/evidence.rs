@@ -1,12 +1,20 @@
 //! Tests that operations which succeed only after the final heal do not count towards a VALID
 //! verdict.
 
-use rashomon_checker::verdict::VerdictKind;
+use rashomon_checker::VerdictKind;
+use rashomon_checker::internal::history::event::Process;
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 
 use super::driver::Completion;
 use super::*;
+use crate::judge::check::{self, Scope, judge_events};
 use crate::judge::evidence::Evidence;
-use crate::judge::{Scope, judge_events};
+use crate::operation::Operation;
+use crate::plan::Plan;
+use crate::run::recovery::Recovery;
+use crate::run::tests::driver::drive;
+use crate::run_files::run_dir::RunDir;
+use crate::workload::custom::Custom;
 
 /// A cluster that completes no operation before the given time.
 struct DownUntil(u64);
@@ -69,9 +77,9 @@ fn a_failed_recovery_and_a_saved_violation_count_without_an_event() {
     assert_eq!(finding_kinds(judge(failed).results.findings()), [FindingKind::NotRecovered]);
 
     let dir = tempfile::tempdir().unwrap();
-    let directory = crate::run::run_dir::RunDir::open(dir.path());
+    let directory = RunDir::open(dir.path());
     std::fs::write(directory.remarks(), r#"{"broken": "n1 sent no JSON"}"#).unwrap();
-    let judged = crate::judge::complete(judge(run.recovery.clone()), &directory, None).unwrap();
+    let judged = check::complete(judge(run.recovery.clone()), &directory, None).unwrap();
     assert_eq!(finding_kinds(judged.results.findings()), [FindingKind::Protocol]);
 }
 
@@ -83,7 +91,7 @@ fn a_custom_workload_needs_a_success_after_its_first_fault_or_a_final_read() {
         (900 * MS, Some("read".to_owned()), &[]),
         (1_500 * MS, None, &[]),
     ] {
-        let mut custom = crate::workload::Custom::new("own", "cas-register");
+        let mut custom = Custom::new("own", "cas-register");
         custom.writes = vec!["write".into()];
         custom.final_read = final_read;
         let mut evidence = Evidence::default();

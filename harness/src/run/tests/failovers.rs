@@ -1,16 +1,25 @@
 //! Tests that default random faults last until the store has failed over, and that a run which saw
 //! no failover says so.
 
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
+use std::time::Duration;
 
-use rashomon_checker::verdict::Finding;
-use rashomon_nemesis::{FaultKind, NodeFault};
+use rashomon_checker::internal::verdict::finding::Finding;
+use rashomon_nemesis::{Action, FaultKind, FaultKinds, FaultPlan, Node, NodeFault};
 
+use super::driver::Completion;
 use super::*;
-use crate::judge::{Scope, judge_events, missed_failover};
-use crate::run::run_dir::RunDir;
-use crate::system::{BoxFuture, Cluster, System, SystemError, Unsuitable};
-use driver::Completion;
+use crate::judge::check::{Scope, judge_events};
+use crate::judge::failover::missed_failover;
+use crate::operation::Operation;
+use crate::plan::Plan;
+use crate::run::machine::{Run, nanoseconds};
+use crate::run::tests::driver::drive;
+use crate::run_files::run_dir::RunDir;
+use crate::search::hunt::timeline::Timeline;
+use crate::system::profile::Profile;
+use crate::system::{BoxFuture, Cluster, Leader, System, SystemError, Unsuitable};
 
 /// The description of a store, with the election time that its user has declared.
 #[derive(Clone, Copy)]
@@ -276,7 +285,7 @@ fn a_run_is_minimised_from_the_times_and_nodes_that_its_faults_had() {
         let judged =
             judge_events(&plan, &run.events, run.recovery.clone(), &Scope::simulated(false))
                 .unwrap();
-        let mut timeline = crate::search::hunt::Timeline::of(&plan);
+        let mut timeline = Timeline::of(&plan);
         timeline.follow(&judged.results.coverage);
         let mut cluster = ElectingCluster::new(5_000, reports_leader);
         let repeated = drive(&timeline.apply_to(&plan).unwrap(), &profile(), &mut cluster).faults();

@@ -6,16 +6,19 @@ use std::future::pending;
 use std::ops::RangeInclusive;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 use std::time::SystemTime;
 
-use rashomon_nemesis::Node;
+use rashomon_nemesis::{Action, Node};
 
 use super::*;
+use crate::live_run::live::{self, Tally, Watcher};
 use crate::operation::{Answer, Operation};
-use crate::run::live::{self, Tally, Watcher};
-use crate::run::recorder::Recorder;
-use crate::run::run_dir::RunDir;
-use crate::system::{BoxFuture, Client, Cluster, System, SystemError};
+use crate::plan::Plan;
+use crate::run_files::recorder::Recorder;
+use crate::run_files::run_dir::RunDir;
+use crate::system::profile::Profile;
+use crate::system::{Applied, BoxFuture, Client, Cluster, System, SystemError, Unsettled};
 
 /// A system that never responds to an operation, so its runs never end on their own.
 struct UnresponsiveSystem;
@@ -111,7 +114,7 @@ async fn a_run_ends_when_the_disk_is_full() {
 
 #[test]
 fn every_call_to_finish_returns_the_write_error() {
-    let recorder = Recorder::create(Path::new("/dev/full")).expect("/dev/full exists");
+    let recorder = Recorder::create(Path::new("/dev/full"), false).expect("/dev/full exists");
     recorder.record(fault_log::final_reads());
     for _ in 0..2 {
         let lost = recorder.finish().expect_err("nothing can be written");
@@ -121,7 +124,7 @@ fn every_call_to_finish_returns_the_write_error() {
 
 #[test]
 fn error_names_the_history_file_that_cannot_be_created() {
-    let lost = Recorder::create(Path::new("/nowhere/history.jsonl"))
+    let lost = Recorder::create(Path::new("/nowhere/history.jsonl"), false)
         .expect_err("the directory does not exist");
     assert_eq!(lost.to_string(), "cannot write the history /nowhere/history.jsonl");
 }

@@ -1,14 +1,22 @@
 //! Tests that a live run terminates and reports the problem when one kind of call never returns.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 use std::time::SystemTime;
 
+use rashomon_nemesis::{Action, Node};
+
 use super::*;
+use crate::live_run::live::{RunControl, RunError, Tally, run_and_record};
 use crate::live_run::timeouts::CallTimeouts;
-use crate::operation::Outcome;
-use crate::run::live::{RunControl, RunError, Tally, run_and_record};
-use crate::run::run_dir::RunDir;
+use crate::operation::{Answer, Operation, Outcome};
+use crate::plan::Plan;
+use crate::run::recovery::Recovery;
+use crate::run_files::run_dir::RunDir;
+use crate::system::profile::Profile;
 use crate::system::*;
+use crate::system::{Applied, Leader, Unsettled};
 
 /// A kind of call into the system.
 #[derive(Clone, Copy, Debug, PartialEq)]

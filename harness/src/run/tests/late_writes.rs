@@ -1,8 +1,15 @@
 //! Tests for how long the final reads wait for late writes.
 
+use std::time::Duration;
+
 use rashomon_checker::history::Value;
+use rashomon_checker::verdict::Guarantees;
 
 use super::*;
+use crate::plan::Plan;
+use crate::run::machine::Run;
+use crate::run::tests::driver::drive;
+use crate::system::profile::Profile;
 
 /// A cluster that shows its latest writes only at 12 s.
 struct Lagging {

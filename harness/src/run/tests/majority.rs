@@ -1,10 +1,16 @@
 //! Tests when a healthy majority must serve, with faults and clients that the suite's stores lack.
 
-use rashomon_nemesis::Action;
+use std::time::Duration;
 
+use rashomon_nemesis::{Action, Node};
+
+use super::driver::{Completion, drive_until};
 use super::failovers::Store;
 use super::*;
-use driver::{Completion, drive_until};
+use crate::operation::Operation;
+use crate::plan::Plan;
+use crate::run::machine::Run;
+use crate::run::tests::driver::drive;
 
 /// Gives a healthy majority one second to serve, in a store that does not claim to survive a minority.
 fn enforce_rule(run: &mut Run, plan: &Plan) {

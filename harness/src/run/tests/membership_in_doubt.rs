@@ -3,10 +3,16 @@
 
 use std::collections::BTreeSet;
 
-use rashomon_checker::verdict::Finding;
+use rashomon_checker::VerdictKind;
+use rashomon_checker::internal::history::event::EventType;
+use rashomon_checker::internal::verdict::finding::Finding;
 use rashomon_nemesis::Node;
 
 use super::*;
+use crate::plan::Plan;
+use crate::run::orders::{Reply, Task};
+use crate::run::tests::driver::drive;
+use crate::system::profile::Profile;
 
 const WORKLOAD_END: u64 = 10_000 * MS;
 
@@ -149,7 +155,7 @@ fn a_run_without_a_certain_member_is_undecided() {
     }
     let run = drive(&plan, &profile(), &mut RejectsEverything);
     let [finding] = &run.findings()[..] else { panic!("{:?}", run.findings()) };
-    assert_eq!(finding.kind.verdict(), crate::results::VerdictKind::Unknown, "{finding:?}");
+    assert_eq!(finding.kind.verdict(), VerdictKind::Unknown, "{finding:?}");
     assert!(!finding.waived && run.recovery.missing.is_none());
 }
 

@@ -1,7 +1,12 @@
 //! Tests that membership and leadership requests are retried until they succeed or time out.
 
-use super::*;
 use rashomon_nemesis::Node;
+
+use super::*;
+use crate::plan::Plan;
+use crate::run::orders::{Reply, Task};
+use crate::run::tests::driver::drive;
+use crate::system::profile::Profile;
 
 /// A cluster that responds to membership requests with these replies in order, repeating the last
 /// one.

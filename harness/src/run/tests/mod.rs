@@ -19,14 +19,15 @@ mod schedule_steps;
 mod sequences;
 mod survivors;
 
-use rashomon_checker::history::{Event, EventType, Process};
+use rashomon_checker::internal::history::event::{Event, EventType, Process};
+use rashomon_checker::verdict::Guarantees;
 use rashomon_nemesis::{FaultKinds, FaultPlan};
 
 use super::fault_log::{self, FaultSpan};
-use super::*;
-use crate::guarantees::Guarantees;
-use crate::workload::WorkloadName;
-use driver::{ClusterBehaviour, RecordedTestRun, drive};
+use crate::plan::Plan;
+use crate::system::profile::Profile;
+use crate::workload::name::WorkloadName;
+use driver::{ClusterBehaviour, RecordedTestRun};
 
 /// Nanoseconds in a millisecond.
 const MS: u64 = 1_000_000;

@@ -1,6 +1,9 @@
 //! Property test: with any faults, responses and delays, the run terminates and its history is
 //! well-formed.
 
+use std::collections::BTreeSet;
+use std::time::Duration;
+
 use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::*;
@@ -8,13 +11,19 @@ use proptest::sample::{select, subsequence};
 use proptest::test_runner::RngSeed;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use rashomon_checker::history::History;
-use rashomon_nemesis::{CrashPoint, FaultKind, Node};
+use rashomon_checker::History;
+use rashomon_checker::verdict::Guarantees;
+use rashomon_nemesis::internal::language::fault::crash_point::CrashPoint;
+use rashomon_nemesis::{FaultKind, FaultKinds, FaultPlan, Node};
 
+use super::driver::{Completion, Reach, drive_until};
 use super::*;
 use crate::operation::Operation;
+use crate::plan::Plan;
+use crate::run::machine::nanoseconds;
+use crate::run::orders::{Reply, Task};
+use crate::system::profile::Profile;
 use crate::system::{Leader, Unsettled};
-use driver::{Completion, Reach, drive_until};
 
 /// Upper bound on the time after the workload: ten minutes of recovery, plus pending operations.
 const RECOVERY_TIME_MAX: u64 = 700_000 * MS;

@@ -3,11 +3,19 @@
 
 use std::collections::BTreeSet;
 
+use rashomon_checker::internal::history::event::{Event, EventType};
+use rashomon_checker::verdict::Guarantees;
+use rashomon_nemesis::Node;
+
+use super::driver::{Completion, drive_until};
 use super::*;
 use crate::operation::Operation;
+use crate::plan::Plan;
+use crate::run::final_readers::FINAL_READERS;
+use crate::run::orders::{Reply, Task};
+use crate::run::recovery::Recovery;
+use crate::run::tests::driver::drive;
 use crate::system::Unsettled;
-use driver::{Completion, drive_until};
-use rashomon_nemesis::Node;
 
 /// End time of the workload.
 const WORKLOAD_END: u64 = 2_000 * MS;

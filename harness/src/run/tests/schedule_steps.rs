@@ -1,8 +1,15 @@
 //! Tests that schedule steps are injected on time, in order, and after their triggers.
 
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use rashomon_nemesis::{Action, FaultPlan, Node};
+
 use super::*;
+use crate::plan::Plan;
+use crate::run::machine::{WATCH_INTERVAL, nanoseconds};
+use crate::run::tests::driver::drive;
 use crate::system::Leader;
-use rashomon_nemesis::Node;
 
 /// End time of the workload.
 const WORKLOAD_END: u64 = 2_000 * MS;

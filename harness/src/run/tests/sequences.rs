@@ -1,11 +1,17 @@
 //! Tests the steps that start with `then`: their order, waits, roles and crash points.
 
-use rashomon_nemesis::{CrashPoint, Node};
+use std::collections::BTreeSet;
 
+use rashomon_checker::internal::history::event::{Event, EventType};
+use rashomon_nemesis::Node;
+use rashomon_nemesis::internal::language::fault::crash_point::CrashPoint;
+
+use super::driver::{Completion, Reach};
 use super::*;
 use crate::operation::Operation;
+use crate::run::crash_points::hits_in;
+use crate::run::tests::driver::drive;
 use crate::system::Leader;
-use driver::{Completion, Reach};
 
 /// End time of the workload.
 const WORKLOAD_END: u64 = 2_000 * MS;

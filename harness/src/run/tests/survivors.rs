@@ -1,10 +1,21 @@
 //! Tests the final reads of a live cluster in which n1 has crashed.
 
+use std::collections::BTreeSet;
+
+use rashomon_checker::internal::history::event::{Event, EventType};
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind, Findings};
+use rashomon_checker::verdict::Guarantees;
+use rashomon_nemesis::Node;
+
 use super::driver::Completion;
 use super::*;
-use crate::system::{Survivors, Unsettled};
+use crate::operation::Operation;
+use crate::plan::Plan;
+use crate::run::tests::driver::drive;
+use crate::system::Unsettled;
+use crate::system::cluster_state::Survivors;
+use crate::system::profile::Profile;
 use FindingKind::{Interrupted, Undecided};
-use rashomon_nemesis::Node;
 
 const WORKLOAD_END: u64 = 2_000 * MS;
 const GIVE_UP: u64 = WORKLOAD_END + 3_000 * MS;
@@ -78,7 +89,7 @@ fn an_eventual_store_loses_no_write_while_a_serving_node_cannot_be_read() {
     {
         let mut cluster = Crashed { caught_up_at, gives_up_at: NEVER, reason };
         let run = drive(&plan, &Profile { has_leader, ..profile() }, &mut cluster);
-        let findings = rashomon_checker::verdict::Findings::of_events(&run.events);
+        let findings = Findings::of_events(&run.events);
         assert!(findings.is_cut_short(), "{has_leader}, {reason}");
     }
 }

@@ -9,6 +9,8 @@ use std::sync::{LazyLock, Mutex, PoisonError};
 
 use sha2::{Digest, Sha256};
 
+use crate::run_files::version;
+
 /// The size from which a file's checksum is remembered. Every run of a hunt needs those of its
 /// binaries.
 const REMEMBERED_SIZE_MIN: u64 = 4 << 20;
@@ -58,7 +60,7 @@ pub(crate) fn own_checksum() -> &'static str {
     static CHECKSUM: LazyLock<String> = LazyLock::new(|| {
         let (file, mut start) = (std::env::current_exe().and_then(File::open), Vec::new());
         let _ = file.and_then(|file| file.take(64 << 10).read_to_end(&mut start));
-        format!("{} {}", crate::version::current(), short_checksum(&start))
+        format!("{} {}", version::current(), short_checksum(&start))
     });
     &CHECKSUM
 }

@@ -5,11 +5,10 @@ use std::{fs, io};
 
 use serde::{Deserialize, Serialize};
 
+use super::checksum::{sha256, short_checksum};
 use super::project::Commit;
 use super::saving::read_without_credentials;
-use super::{
-    INPUTS_DIR, MANIFEST, canonical_directory, path_error, sha256, short_checksum, split_path,
-};
+use super::{INPUTS_DIR, MANIFEST, canonical_directory, path_error, split_path};
 use crate::run_files::run_dir::is_output_directory;
 
 /// The record of a run's inputs. All paths except [`SavedFile::name`] are absolute.

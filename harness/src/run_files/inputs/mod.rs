@@ -15,13 +15,13 @@
 //! | `restoring` | the settings and warnings of a repeated run |
 //! | `workspace` | a directory of the saved files, which stands in for a missing project |
 
-mod checksum;
+pub(crate) mod checksum;
 mod manifest;
-mod project;
-mod restoring;
-mod saving;
-mod secrets;
-mod workspace;
+pub(crate) mod project;
+pub mod restoring;
+pub mod saving;
+pub(crate) mod secrets;
+pub(crate) mod workspace;
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
@@ -31,23 +31,12 @@ use std::path::{Path, PathBuf};
 
 use super::run_dir::RunDir;
 use crate::system::System;
-use crate::workload::WorkloadName;
+use crate::workload::name::WorkloadName;
 use checksum::sha256;
-pub(crate) use checksum::{own_checksum, short_checksum};
 use manifest::SavedInputs;
-use project::ProjectFiles;
-pub(crate) use project::has_source_extension;
-pub use restoring::restore;
-#[doc(hidden)]
-pub use restoring::{RestoreOptions, restore_with};
-use saving::Selection;
-pub use saving::save;
-pub(crate) use saving::save_inputs;
-#[doc(hidden)]
-pub use saving::{MAX_FILES, files_below, is_installed, save_and_warn};
-#[cfg(target_os = "linux")]
-pub(super) use secrets::{is_private, looks_secret};
-pub(super) use workspace::WORKSPACES_DIR;
+use project::{ProjectFiles, has_source_extension};
+use saving::{Selection, is_installed};
+use workspace::WORKSPACES_DIR;
 
 const INPUTS_DIR: &str = "inputs";
 const MANIFEST: &str = "manifest.json";
@@ -67,17 +56,13 @@ pub struct Inputs {
     /// copied. A name without a directory is looked up in `PATH`.
     pub programs: Vec<PathBuf>,
     /// Further files that define the system, such as Compose files and a configuration's includes.
-    #[doc(hidden)]
     pub supporting_files: Vec<PathBuf>,
     /// The files and directories that the user asked to save, wherever they are. A file that is itself
     /// listed is saved even if it is private or looks like a secret.
-    #[doc(hidden)]
     pub listed_files: Vec<PathBuf>,
     /// The directories that nodes mount. A file is not saved only because it is in one.
-    #[doc(hidden)]
     pub mounted_directories: Vec<PathBuf>,
     /// The files that nodes mount singly. A file is recorded, but not saved, because it is one.
-    #[doc(hidden)]
     pub mounted_files: Vec<PathBuf>,
     /// The system's project directory, if that is not the working directory.
     pub project: Option<PathBuf>,
@@ -89,8 +74,7 @@ pub struct Inputs {
 
 impl Inputs {
     /// Returns the inputs of `system`, and those of the `workloads` that it does not define.
-    #[doc(hidden)]
-    pub fn of(system: &dyn System, workloads: &[WorkloadName]) -> Self {
+    pub(crate) fn of(system: &dyn System, workloads: &[WorkloadName]) -> Self {
         let mut inputs = system.inputs();
         workloads.iter().filter_map(|it| it.commands()).for_each(|it| it.add_inputs(&mut inputs));
         inputs
@@ -178,12 +162,10 @@ pub struct Restored {
     /// Differences from the original run, such as a changed binary.
     pub warnings: Vec<String>,
     /// An error message for each binary that is needed and missing.
-    #[doc(hidden)]
     pub missing_binaries: Vec<String>,
 }
 
 /// A binary or other file that a run needs.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NeededBinary {
     /// The file's path during the original run.
@@ -193,13 +175,11 @@ pub struct NeededBinary {
 }
 
 /// Returns the files that are needed to repeat `run`, or nothing if its inputs cannot be read.
-#[doc(hidden)]
 pub fn needed_binaries(run: &RunDir) -> Vec<NeededBinary> {
     programs(run, false)
 }
 
 /// Returns the scripts and other named files of which `run` has copies.
-#[doc(hidden)]
 pub fn saved_scripts(run: &RunDir) -> Vec<NeededBinary> {
     programs(run, true)
 }
@@ -214,7 +194,7 @@ fn programs(run: &RunDir, is_copied: bool) -> Vec<NeededBinary> {
     needed.collect()
 }
 
-/// If `file` is a copy made by [`save`], returns the directory of its original. Relative paths in the copy refer
+/// If `file` is a copy made by [`save`](saving::save), returns the directory of its original. Relative paths in the copy refer
 /// to that directory.
 pub fn original_directory(file: &Path) -> Option<PathBuf> {
     let (inputs_dir, name) = split_path(file);
@@ -226,7 +206,6 @@ pub fn original_directory(file: &Path) -> Option<PathBuf> {
 }
 
 /// Returns whether `file` is a copy that a run saved, or that was unpacked to repeat a run.
-#[doc(hidden)]
 pub fn is_saved_copy(file: &Path) -> bool {
     file.iter().any(|it| it == WORKSPACES_DIR) || original_directory(file).is_some()
 }

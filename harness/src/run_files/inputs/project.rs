@@ -7,6 +7,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use rashomon_checker::internal::common::sort;
 use serde::{Deserialize, Serialize};
 
 use super::checksum::{sha256, short_checksum};
@@ -91,7 +92,7 @@ impl ProjectFiles {
         while let Some(parent) = pending.pop_front() {
             let mut entries: Vec<_> =
                 fs::read_dir(parent).into_iter().flatten().flatten().take(room).collect();
-            rashomon_checker::sort::by(&mut entries, fs::DirEntry::file_name);
+            sort::by(&mut entries, fs::DirEntry::file_name);
             room -= entries.len();
             for entry in entries {
                 let (path, name) = (entry.path(), entry.file_name().to_string_lossy().into_owned());

@@ -6,11 +6,13 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use super::checksum::sha256;
 use super::manifest::{Program, SavedInputs};
 use super::project::ProjectFiles;
 use super::workspace::Workspace;
-use super::{Restored, RunDir, find_in_path, path_error, sha256};
+use super::{Restored, find_in_path, path_error};
 use crate::run_files::redaction::credentials::withhold_from_file;
+use crate::run_files::run_dir::RunDir;
 use crate::text::text_file;
 
 /// The choices of someone who repeats a run.

@@ -4,16 +4,17 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Component, Path, PathBuf};
 use std::{fs, io};
 
+use super::checksum::{sha256, short_checksum};
 use super::manifest::{Manifest, Program, SavedFile, Source};
 use super::project::{Commit, has_source_extension};
 use super::secrets::{is_private, is_script, looks_secret};
 use super::{
-    FILES_DIR, INPUTS_DIR, Inputs, MANIFEST, RunDir, canonical_directory, find_in_path,
-    original_directory, path_error, sha256, short_checksum, split_path,
+    FILES_DIR, INPUTS_DIR, Inputs, MANIFEST, canonical_directory, find_in_path, original_directory,
+    path_error, split_path,
 };
 use crate::run_files::redaction::credentials::copy_without_credentials;
-use crate::run_files::redaction::is_secret_file;
-use crate::run_files::run_dir::is_output_directory;
+use crate::run_files::redaction::files::is_secret_file;
+use crate::run_files::run_dir::{RunDir, is_output_directory};
 use crate::system::System;
 use crate::text::text_file;
 
@@ -22,7 +23,7 @@ const MAX_FILE_BYTES: u64 = 1 << 20;
 /// Maximum total size of those files, in bytes.
 const MAX_TOTAL_BYTES: usize = 8 << 20;
 /// Maximum number of those files.
-pub const MAX_FILES: usize = 256;
+pub(crate) const MAX_FILES: usize = 256;
 /// Maximum number of entries that are read from a directory, or from a listed tree.
 const MAX_ENTRIES: usize = 4_096;
 /// Maximum number of the project's other source files that the manifest names.
@@ -331,7 +332,7 @@ fn entries(directory: &Path) -> Vec<PathBuf> {
 }
 
 /// Returns whether `path` belongs to installed software or to the machine's settings.
-pub fn is_installed(path: &Path) -> bool {
+pub(crate) fn is_installed(path: &Path) -> bool {
     SYSTEM_DIRECTORIES.iter().any(|directory| path.starts_with(directory))
 }
 

@@ -9,9 +9,10 @@ use std::path::Path;
 use super::Inputs;
 use super::project::has_source_extension;
 use super::saving::{Selection, is_withheld, read_small, read_without_credentials};
-use crate::run_files::redaction::{
-    Secret, credentials_in, has_secret, is_secret, is_secret_file, register_unless_public,
-};
+use crate::run_files::redaction::files::is_secret_file;
+use crate::run_files::redaction::recognition::{credentials_in, is_secret};
+use crate::run_files::redaction::secret::Secret;
+use crate::run_files::redaction::{has_secret, register_unless_public};
 
 /// Parts of a name that mark any file as secret.
 const SECRET_PARTS: [&str; 8] =

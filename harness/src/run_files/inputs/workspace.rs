@@ -10,9 +10,11 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::{Component, Path, PathBuf};
 use std::{fs, io};
 
+use rashomon_checker::internal::common::sort;
+
 use super::manifest::{Program, SavedInputs};
-use super::saving::name_of_copy;
-use super::{FILES_DIR, is_installed, path_error};
+use super::saving::{is_installed, name_of_copy};
+use super::{FILES_DIR, path_error};
 use crate::run_files::run_dir::is_output_directory;
 
 /// The subdirectory that holds the workspaces.
@@ -65,7 +67,7 @@ impl Workspace {
             let Some(new) = workspace.location(old) else { continue };
             fs::create_dir_all(&new).map_err(|error| path_error("create", &new, &error))?;
         }
-        rashomon_checker::sort::by(&mut workspace.moves, |(old, _)| Reverse(old.len()));
+        sort::by(&mut workspace.moves, |(old, _)| Reverse(old.len()));
         for file in &manifest.files {
             let original = manifest
                 .relocated_path(&file.original(), project.as_ref().unwrap_or(&manifest.project));

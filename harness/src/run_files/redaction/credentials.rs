@@ -9,6 +9,7 @@ use std::ops::Range;
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use rashomon_checker::internal::common::sort;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
@@ -98,7 +99,7 @@ fn replace_in_file(text: &str, variables: &mut Variables) -> String {
     for (key, value) in document.get_ref() {
         collect_strings(vec![key.get_ref()], value, &mut strings);
     }
-    rashomon_checker::sort::by(&mut strings, |string| string.span.start);
+    sort::by(&mut strings, |string| string.span.start);
     let (mut replaced, mut end) = (String::new(), 0);
     for FileString { keys, span, value } in strings {
         match keys[..] {
@@ -174,7 +175,7 @@ fn replace_in_string(
         None => credentials_in(string).chain(credentials_in_command(string)).collect(),
     };
     let offset = |part: &str| part.as_ptr().addr() - string.as_ptr().addr();
-    rashomon_checker::sort::by(&mut found, |credential| offset(credential));
+    sort::by(&mut found, |credential| offset(credential));
     let (mut replaced, mut end) = (String::new(), 0);
     for credential in found {
         if offset(credential) >= end {

@@ -85,8 +85,9 @@ impl<W: Write> Drop for Masked<W> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Secret, register, register_unless_public};
+    use super::super::{register, register_unless_public};
     use super::*;
+    use crate::run_files::redaction::secret::Secret;
 
     #[test]
     fn secrets_are_hidden_however_the_writes_divide_them() {

@@ -15,29 +15,19 @@
 
 pub mod credentials;
 mod escapes;
-mod files;
-mod masked;
+pub mod files;
+pub mod masked;
 mod patterns;
-mod recognition;
-mod secret;
+pub mod recognition;
+pub mod secret;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, LazyLock, PoisonError, RwLock};
 
 use regex::bytes::{Captures, Regex};
 
-pub(crate) use files::is_secret_file;
-#[doc(hidden)]
-pub use files::register_file;
-#[doc(hidden)]
-pub use masked::Masked;
 use patterns::{Label, Patterns};
-pub(crate) use recognition::credentials_in;
-#[doc(hidden)]
-pub use recognition::is_secret;
-use secret::Reach;
-#[doc(hidden)]
-pub use secret::Secret;
+use secret::{Reach, Secret};
 
 /// The forms of all secrets, each labelled with its placeholder.
 static SECRETS: RwLock<Option<Arc<Patterns>>> = RwLock::new(None);
@@ -61,7 +51,6 @@ pub fn register(name: &str, value: &str) -> Result<(), String> {
 ///
 /// # Errors
 /// When the values are too long to search for.
-#[doc(hidden)]
 pub fn register_unless_public(secrets: &[Secret], public: &str) -> Result<(), String> {
     let parts: Vec<Secret> = secrets.iter().flat_map(Secret::parts).collect();
     let too_long = |part: &Secret| {
@@ -95,14 +84,12 @@ pub fn redact(text: &str) -> String {
 }
 
 /// Like [`redact`], for a whole log. It also hides the values that are short words.
-#[doc(hidden)]
 pub fn redact_log(text: &str) -> String {
     replace_secrets(text, Reach::Files)
 }
 
 /// Like [`redact`], for all that Rashomon prints. It keeps the short values and those of ordinary
 /// variables, which may equal its own words and numbers.
-#[doc(hidden)]
 pub fn redact_output(text: &str) -> String {
     replace_secrets(text, Reach::Everywhere)
 }
@@ -121,7 +108,6 @@ fn replace_secrets(text: &str, reach: Reach) -> String {
 
 /// Like [`redact_output`], for the string values of the compact JSON text `json`. Its syntax, field
 /// names and numbers stay as they are.
-#[doc(hidden)]
 pub fn redact_json(json: &str) -> String {
     if !has_secret(json.as_bytes()) {
         return json.to_owned();
@@ -144,7 +130,6 @@ pub fn redact_json(json: &str) -> String {
 
 /// Puts the values that are plain words back into a `log`, so that it can be judged. A variable whose
 /// value is `memory` must not conceal that a node ran out of memory. [`redact`] what is quoted from it.
-#[doc(hidden)]
 pub fn reveal_words(log: Vec<u8>) -> Vec<u8> {
     static PLACEHOLDER: LazyLock<Regex> =
         LazyLock::new(|| Regex::new(r"(?-u)\{env:\w+\}").expect("the pattern is valid"));

@@ -9,11 +9,13 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Cell, Part, Plan};
-use crate::plan::Hosting;
-use crate::run_files::inputs::{self, Inputs};
+use super::plan::{Part, Plan};
+use crate::plan::capabilities::Hosting;
+use crate::run_files::inputs::Inputs;
+use crate::run_files::inputs::checksum::{own_checksum, short_checksum};
+use crate::search::triage::record::Cell;
 use crate::system::System;
-use crate::workload::WorkloadName;
+use crate::workload::name::WorkloadName;
 
 /// The name of this program among the inputs. It holds the checker and the built-in stores.
 const OWN_BINARY: &str = "the rashomon binary";
@@ -47,7 +49,7 @@ impl Basis {
             (basis.inputs, is_complete) = Inputs::of(store, workloads).checksums();
             basis.has_unseen_inputs = !is_complete || store.hosting() == Hosting::External;
         }
-        basis.inputs.insert(OWN_BINARY.into(), inputs::own_checksum().into());
+        basis.inputs.insert(OWN_BINARY.into(), own_checksum().into());
         basis.inputs.extend(
             recovery_timeout.map(|time| ("--recovery-timeout".into(), format!("{time:?}"))),
         );
@@ -106,7 +108,7 @@ impl PlanFile {
             };
             let same = earlier.iter().position(is_same).map(|index| earlier.remove(index));
             let text = format!("{:?}", (&basis.part.command, &basis.inputs));
-            basis.id = same.map_or_else(|| inputs::short_checksum(text.as_bytes()), |old| old.id);
+            basis.id = same.map_or_else(|| short_checksum(text.as_bytes()), |old| old.id);
             basis.has_unseen_inputs |= basis.id.is_empty();
         }
         for old in earlier.iter_mut().filter(|old| old.superseded.is_none()) {

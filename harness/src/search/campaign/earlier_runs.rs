@@ -5,7 +5,11 @@ use std::path::Path;
 
 use super::basis::PlanFile;
 use super::log::{LogError, read_logs, read_plan_file};
-use super::{Ending, Plan, Record, Shard, Warning, runs_of_shard};
+use super::plan::{Plan, Shard};
+use super::summary::runs_of_shard;
+use super::tally::Warning;
+use crate::search::campaign::plan::Part;
+use crate::search::triage::record::{Ending, Record};
 use crate::text::figures::many;
 
 /// The runs in a directory, by whether they still count.
@@ -110,8 +114,7 @@ impl EarlierRuns {
             (plan.first, plan.last) = (plan.first.min(run.seed), plan.last.max(run.seed));
             plan.repeat = plan.repeat.max(run.round + 1);
             if !plan.includes(run) {
-                plan.parts
-                    .push(super::Part { cell: run.cell.clone(), command: run.command.clone() });
+                plan.parts.push(Part { cell: run.cell.clone(), command: run.command.clone() });
             }
         }
     }

@@ -60,7 +60,7 @@ fn is_generated(text: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::search::triage::KnownIssues;
+    use crate::search::triage::known::KnownIssues;
 
     const ONE: &str = "[[issue]]\nname = 'one'\nsymptom = 'crash'\n";
     const OTHER: &str = "[[issue]]\nname = 'other'\nsymptom = 'lost-write'\n";

@@ -19,9 +19,10 @@ use serde::{Deserialize, Serialize};
 
 use super::basis::{Basis, PlanFile};
 use super::plan::{Plan, Shard};
-use super::{Cell, Record};
+use crate::run_files::run_dir::create_output_directory;
 use crate::run_files::version::Versioned;
-use crate::search::triage::Line;
+use crate::search::triage::evidence::Line;
+use crate::search::triage::record::{Cell, Record};
 use crate::text::text_file;
 
 /// File name of the campaign plan.
@@ -105,7 +106,7 @@ impl Log {
             let path = path.to_owned();
             move |error| LogError::File(path, error)
         };
-        crate::run::run_dir::create_output_directory(directory).map_err(io_error(directory))?;
+        create_output_directory(directory).map_err(io_error(directory))?;
         let stored = Loaded::is_in(directory).then(|| read_plan_file(directory)).transpose()?;
         let is_hunt = |plan: &Plan| plan.parts.iter().any(|part| part.cell.is_hunt());
         if let Some(stored) =
@@ -152,16 +153,8 @@ impl Log {
         Ok(Log { file, path, plan_file })
     }
 
-    /// Appends a record. The write is unbuffered, so it survives a kill of this process.
-    ///
-    /// # Errors
-    /// Fails if the log cannot be written.
-    pub fn append(&mut self, record: &Record) -> Result<(), LogError> {
-        self.append_line(record)
-    }
-
-    /// Appends a run's record that has fields beyond those of [`Record`]. [`Loaded::lines_of`]
-    /// reads such records back.
+    /// Appends a run's record, which may have fields beyond those of [`Record`]. The write is
+    /// unbuffered, so it survives a kill of this process. [`Loaded::lines_of`] reads it back.
     pub fn append_line(&mut self, record: &impl Serialize) -> Result<(), LogError> {
         let mut line = serde_json::to_value(record).expect("records have string keys only");
         if let Some(basis) =
@@ -227,7 +220,6 @@ pub struct Loaded {
 
 impl Loaded {
     /// Returns whether `directory` holds a campaign.
-    #[doc(hidden)]
     pub fn is_in(directory: &Path) -> bool {
         directory.join(PLAN_FILE).exists()
     }
@@ -236,7 +228,6 @@ impl Loaded {
     ///
     /// # Errors
     /// Fails if the directory contains no campaign or its plan is invalid.
-    #[doc(hidden)]
     pub fn plan_in(directory: &Path) -> Result<Plan, LogError> {
         read_plan_file(directory).map(|file| file.plan)
     }
@@ -285,7 +276,6 @@ impl Loaded {
     ///
     /// # Errors
     /// Fails if a log cannot be read or parsed.
-    #[doc(hidden)]
     pub fn lines(directory: &Path) -> Result<Vec<Line>, LogError> {
         current_lines(directory)
     }
@@ -403,10 +393,10 @@ pub(super) fn read_logs(directory: &Path, read: &mut ReadLine<'_>) -> Result<(),
 
 #[cfg(test)]
 mod tests {
-    use super::super::Ending;
-    use super::super::Summary;
     use super::super::plan::tests::plan;
     use super::*;
+    use crate::search::campaign::summary::Summary;
+    use crate::search::triage::record::{Ending, Record};
 
     fn valid_record(plan: &Plan, seed: u64) -> Record {
         Record::new(&plan.parts[0].cell, seed, Ending::Valid, "fine".into(), "rashomon".into())
@@ -419,7 +409,7 @@ mod tests {
         let (mut log, existing) =
             Log::open(directory.path(), &plan, Shard::WHOLE).expect("the log opens");
         assert!(existing.is_empty());
-        log.append(&valid_record(&plan, 1)).expect("the record is written");
+        log.append_line(&valid_record(&plan, 1)).expect("the record is written");
         assert!(matches!(Log::open(directory.path(), &plan, Shard::WHOLE), Err(LogError::Busy(_))));
         drop(log);
         let whole = fs::read(&path).expect("the log");
@@ -430,7 +420,7 @@ mod tests {
                 Log::open(directory.path(), &plan, Shard::WHOLE).expect("the log opens");
             let both = usize::from(torn == whole.len());
             assert_eq!(existing.len(), 1 + both);
-            log.append(&valid_record(&plan, 2)).expect("the record is written");
+            log.append_line(&valid_record(&plan, 2)).expect("the record is written");
             drop(log);
             let all = Loaded::read(directory.path()).expect("the log is valid").records;
             assert_eq!(all.iter().map(|record| record.seed).collect::<Vec<_>>(), [1, 2]);

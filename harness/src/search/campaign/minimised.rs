@@ -5,8 +5,10 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::summary::{KindRuns, Summary, group_violations};
-use super::{Cell, Record, Signature};
-use crate::search::triage::{Evidence, Run};
+use crate::judge::signature::Signature;
+use crate::search::triage::evidence::Evidence;
+use crate::search::triage::groups::Run;
+use crate::search::triage::record::{Cell, Record};
 
 /// Violations in the same period of this length are equally cheap to minimise.
 const PERIOD_NS: u64 = 2_000_000_000;
@@ -52,7 +54,6 @@ pub struct MinimisedRun {
     pub nodes: Option<u16>,
     /// The symptom in the short run, if it differs from that of the whole run.
     #[serde(skip)]
-    #[doc(hidden)]
     pub other_symptom: Option<Signature>,
     /// Whether the result is complete without `why`, because its caller has no way to give one.
     #[serde(skip)]

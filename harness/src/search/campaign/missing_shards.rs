@@ -1,6 +1,6 @@
 //! The rule for incomplete results, which every command that runs in shards shares.
 
-use rashomon_checker::verdict::{Finding, FindingKind};
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 
 use super::plan::Shard;
 

@@ -1,8 +1,8 @@
 //! Campaigns: many runs with one combined verdict.
 //!
 //! A campaign tests combinations of stores, workloads and faults with every seed in a range. Each
-//! finished run is immediately appended to a [`Log`] as a [`Record`], so a killed campaign can
-//! resume and several machines can share the work. [`Summary::of`] computes the result from the
+//! finished run is immediately appended to a [`Log`](log::Log) as a [`Record`](super::triage::record::Record), so a killed campaign can
+//! resume and several machines can share the work. [`Summary::of`](summary::Summary::of) computes the result from the
 //! plan and the records alone, regardless of which process wrote them or in which order.
 //!
 //! | module | purpose |
@@ -21,32 +21,15 @@
 //! Violations are grouped by kind because 400 failures are often only three bugs. Each kind's rate
 //! has a confidence interval, which helps to decide whether a rare violation is fixed.
 
-mod basis;
-mod earlier_runs;
-mod entries_file;
-mod log;
-mod minimised;
+pub mod basis;
+pub mod earlier_runs;
+pub mod entries_file;
+pub mod log;
+pub mod minimised;
 mod missing_shards;
-mod plan;
-mod summary;
-mod survey;
-mod tally;
-mod trend;
-mod triaged;
-
-pub use basis::Basis;
-pub use earlier_runs::EarlierRuns;
-pub use entries_file::{ENTRIES_FILE, update_entries_file};
-pub use log::{Loaded, Log, LogError};
-pub use minimised::{Minimised, MinimisedRun};
-pub use plan::{Part, Plan, Shard, ShardError, Slot};
-pub use summary::{Counts, Example, InconclusiveRuns, Kind, Row, Summary, runs_of, runs_of_shard};
-pub use survey::{Survey, SurveyedKind};
-#[doc(hidden)]
-pub use tally::Tested;
-pub use tally::{Tally, Warning};
-pub use trend::{Past, Trend};
-pub use triaged::{Identified, Triaged, lines_of_shard};
-
-pub use crate::judge::signature::Signature;
-pub use crate::search::triage::record::{Cell, Ending, Record};
+pub mod plan;
+pub mod summary;
+pub mod survey;
+pub mod tally;
+pub mod trend;
+pub mod triaged;

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use rashomon_nemesis::verbs;
+use rashomon_nemesis::internal::language::verbs;
 use serde::{Deserialize, Serialize};
 
 use crate::search::comparison::plan::Mode;
@@ -65,18 +65,13 @@ impl Plan {
     /// Current version of the file format.
     pub const SCHEMA: u32 = 1;
 
-    /// Returns the total number of runs.
-    pub fn runs(&self) -> u64 {
-        self.runs_in(Shard::WHOLE)
-    }
-
     /// Returns the number of seeds.
-    pub fn seeds(&self) -> u64 {
+    fn seeds(&self) -> u64 {
         (self.last - self.first).saturating_add(1)
     }
 
     /// Describes the plan's size: its numbers of seeds, repetitions, test combinations and shards.
-    pub fn extent(&self) -> String {
+    pub(crate) fn extent(&self) -> String {
         let Plan { first, last, repeat, shards, .. } = self;
         let cells = self.parts.len();
         format!(
@@ -134,7 +129,7 @@ impl Plan {
     ///
     /// # Errors
     /// Returns the two commands that differ.
-    pub fn agrees_with(&self, other: &Plan) -> Result<(), [String; 2]> {
+    pub(crate) fn agrees_with(&self, other: &Plan) -> Result<(), [String; 2]> {
         for part in &self.parts {
             let same = other.parts.iter().find(|it| it.cell == part.cell);
             if let Some(same) = same.filter(|it| *it != part) {
@@ -239,7 +234,7 @@ impl Shard {
     }
 
     /// Returns the suffix for this shard's file names, which is empty for [`Shard::WHOLE`].
-    pub fn suffix(self) -> String {
+    pub(crate) fn suffix(self) -> String {
         if self == Shard::WHOLE {
             return String::new();
         }
@@ -317,7 +312,7 @@ pub(super) mod tests {
                 sum += slots.len();
                 all.extend(slots);
             }
-            assert_eq!((sum as u64, all.len()), (plan.runs(), sum));
+            assert_eq!((sum as u64, all.len()), (plan.runs_in(Shard::WHOLE), sum));
         }
     }
 

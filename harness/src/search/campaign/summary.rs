@@ -9,10 +9,13 @@ use serde::{Deserialize, Serialize};
 use super::log::{Loaded, LogError, write_shard_summary};
 use super::plan::{Plan, Shard, Slot};
 use super::trend::{Past, Trend};
-use super::{Cell, Ending, Record, Signature};
+use crate::judge::signature::Signature;
+use crate::search::campaign::plan::Part;
 use crate::search::comparison::hierarchy::Interval;
 use crate::search::comparison::plan::Mode;
-use crate::search::triage::{self, Identity, Run};
+use crate::search::triage::groups::{self, Run};
+use crate::search::triage::identity::Identity;
+use crate::search::triage::record::{Cell, Ending, Record};
 
 /// Number of runs with each outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -166,7 +169,7 @@ pub struct Summary {
 
 impl Summary {
     /// Current version of the file format.
-    pub const SCHEMA: u32 = 1;
+    const SCHEMA: u32 = 1;
 
     /// Summarises the runs that belong to `shard`.
     pub fn of(plan: &Plan, shard: Shard, records: &[Record]) -> Self {
@@ -191,7 +194,7 @@ impl Summary {
 
     fn from_records(plan: &Plan, shard: Shard, runs: &BTreeMap<Slot, &Record>) -> Self {
         let planned: Vec<u64> = plan.runs_by_cell(shard).collect();
-        let row = |part: &super::Part| Row { cell: part.cell.clone(), counts: Counts::default() };
+        let row = |part: &Part| Row { cell: part.cell.clone(), counts: Counts::default() };
         let mut cells: Vec<Row> = plan.parts.iter().map(row).collect();
         let mut counts = Counts::default();
         for (slot, record) in runs {
@@ -250,7 +253,11 @@ pub fn runs_of<'a>(plan: &Plan, records: &'a [Record]) -> Vec<&'a Record> {
 }
 
 /// Returns the record of each run of `shard` that has one, in the order of the plan.
-pub fn runs_of_shard<'a>(plan: &Plan, shard: Shard, records: &'a [Record]) -> Vec<&'a Record> {
+pub(crate) fn runs_of_shard<'a>(
+    plan: &Plan,
+    shard: Shard,
+    records: &'a [Record],
+) -> Vec<&'a Record> {
     shard_records_by_slot(plan, shard, records).into_values().collect()
 }
 
@@ -302,7 +309,7 @@ pub(super) fn group_violations<'a>(runs: &[Run<'a>], cells: &[Row]) -> Vec<KindR
     runs.iter().for_each(|run| systems.entry(run.record.cell.system()).or_default().push(*run));
     let mut kinds = Vec::new();
     for (system, runs) in systems {
-        for group in triage::group(&runs) {
+        for group in groups::group(&runs) {
             let worst = group.worst_runs.iter().map(|index| runs[*index]);
             let first =
                 worst.min_by_key(|it| it.record.proof.is_empty()).expect("a group has runs");
@@ -361,6 +368,8 @@ fn group_inconclusive_runs(runs: &BTreeMap<Slot, &Record>) -> Vec<InconclusiveRu
 mod tests {
     use super::super::plan::tests::plan;
     use super::*;
+    use crate::judge::signature::Signature;
+    use crate::search::triage::record::{Ending, Record};
 
     fn record(plan: &Plan, part: usize, seed: u64, ending: Ending) -> Record {
         let cause = if seed.is_multiple_of(2) { "stale-read" } else { "lost-update" };

@@ -3,8 +3,11 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Example, Signature, Tally};
-use crate::search::triage::{Association, ComparedKind, Line, associate};
+use super::summary::Example;
+use super::tally::Tally;
+use crate::judge::signature::Signature;
+use crate::search::triage::associations::{Association, ComparedKind, associate};
+use crate::search::triage::evidence::Line;
 
 /// Number of runs that are kept in order to find associations.
 const COMPARED_RUNS_MAX: usize = 20_000;

@@ -6,11 +6,14 @@ use std::num::NonZero;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Ending, Example, Record};
-use crate::facts;
-use crate::search::triage::{Evidence, Measures, Run};
+use super::summary::Example;
+use crate::facts::notes;
+use crate::search::triage::evidence::Evidence;
+use crate::search::triage::groups::Run;
+use crate::search::triage::measures::Measures;
+use crate::search::triage::record::{Cell, Ending, Record};
 
-/// Finer counts of the runs than [`Counts`](super::Counts) has, and their warnings.
+/// Finer counts of the runs than [`Counts`](super::summary::Counts) has, and their warnings.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
@@ -32,7 +35,6 @@ pub struct Tally {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<Warning>,
     /// What the runs tested.
-    #[doc(hidden)]
     pub tested: Tested,
 }
 
@@ -40,7 +42,6 @@ pub struct Tally {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
-#[doc(hidden)]
 pub struct Tested {
     /// The guarantees that some run checked.
     pub guarantees: BTreeSet<String>,
@@ -112,11 +113,10 @@ impl Tally {
         }
         let mut seen = Vec::new();
         for text in evidence.map_or(&[][..], Evidence::warnings) {
-            let warning = facts::Warning::read(text);
+            let warning = notes::Warning::read(text);
             // A hunt or a walk gives each run more faults than it has time for.
             let is_expected = record.cell.is_hunt() && warning.is_about_schedule()
-                || record.cell.faults == crate::search::campaign::Cell::WALK
-                    && warning.is_about_unused_faults();
+                || record.cell.faults == Cell::WALK && warning.is_about_unused_faults();
             if !is_expected && !seen.contains(&warning.topic()) {
                 seen.push(warning.topic());
                 self.add_warning(Warning { text: text.clone(), seed: record.seed, runs: 1 });
@@ -141,8 +141,8 @@ impl Tally {
     }
 
     fn add_warning(&mut self, warning: Warning) {
-        let topic = facts::Warning::read(&warning.text).topic();
-        let is_same = |listed: &&mut Warning| facts::Warning::read(&listed.text).topic() == topic;
+        let topic = notes::Warning::read(&warning.text).topic();
+        let is_same = |listed: &&mut Warning| notes::Warning::read(&listed.text).topic() == topic;
         match self.warnings.iter_mut().find(is_same) {
             Some(listed) => listed.runs += warning.runs,
             None => self.warnings.push(warning),
@@ -152,9 +152,9 @@ impl Tally {
 
 #[cfg(test)]
 mod tests {
-    use super::super::Cell;
     use super::*;
-    use crate::search::triage::Line;
+    use crate::search::triage::evidence::{Evidence, Line};
+    use crate::search::triage::record::{Cell, Ending, Record};
 
     fn line(faults: &str, seed: u64, ending: Ending, warnings: &[&str]) -> Line {
         let cell =

@@ -59,15 +59,8 @@ const MAX_MISS_PROBABILITY: f64 = 0.05;
 
 impl Summary {
     /// Marks each kind of violation as new, ongoing or gone by comparing this summary with the
-    /// earlier summary `before`.
-    #[must_use]
-    pub fn against(self, before: &Summary) -> Self {
-        let signatures = Vec::from_iter(self.kinds.iter().map(|kind| kind.signature.clone()));
-        self.against_by(before, |now, old| signatures[now] == before.kinds[old].signature)
-    }
-
-    /// Like [`against`](Self::against). `is_same` compares two kinds of violation of one store,
-    /// given their indices in this summary and in `before`.
+    /// earlier summary `before`. `is_same` compares two kinds of violation of one store, given their
+    /// indices in this summary and in `before`.
     pub(super) fn against_by(
         mut self,
         before: &Summary,
@@ -117,13 +110,14 @@ impl Summary {
 #[cfg(test)]
 mod tests {
     use super::super::plan::tests::plan;
-    use super::super::{Ending, Record, Signature};
-    use super::super::{Plan, Shard};
     use super::*;
+    use crate::judge::signature::Signature;
+    use crate::search::campaign::plan::{Plan, Shard, Slot};
+    use crate::search::triage::record::{Ending, Record};
 
     /// Returns the summary of a campaign in which every `every`th seed has a violation.
     fn summary_with_violations(plan: &Plan, every: u64) -> Summary {
-        let run = |slot: super::super::Slot| {
+        let run = |slot: Slot| {
             let cell = &plan.parts[slot.part].cell;
             let is_bad = slot.seed.is_multiple_of(every);
             let ending = if is_bad { Ending::Violation } else { Ending::Valid };
@@ -136,11 +130,16 @@ mod tests {
         Summary::of(plan, Shard::WHOLE, &plan.slots(Shard::WHOLE).map(run).collect::<Vec<_>>())
     }
 
+    fn against(now: Summary, before: &Summary) -> Summary {
+        let kinds = now.kinds.clone();
+        now.against_by(before, |new, old| kinds[new].signature == before.kinds[old].signature)
+    }
+
     #[test]
     fn violation_is_gone_only_if_a_miss_is_unlikely() {
         let none = u64::MAX;
         let now = |stores: &[&str], seeds, every, before: &Summary| {
-            summary_with_violations(&plan(stores, seeds), every).against(before)
+            against(summary_with_violations(&plan(stores, seeds), every), before)
         };
         let often = summary_with_violations(&plan(&["raft"], 100), 10);
         let seldom = summary_with_violations(&plan(&["raft"], 100), 100);
@@ -155,7 +154,7 @@ mod tests {
         assert_eq!(past(now(&["paxos"], 100, none, &often)), [Trend::Untested]);
         let mut other = plan(&["raft"], 1000);
         other.parts[0].cell.workload = "set".into();
-        let other = summary_with_violations(&other, none).against(&often);
+        let other = against(summary_with_violations(&other, none), &often);
         assert_eq!(past(other), [Trend::Untested], "runs of another workload do not count");
     }
 }

@@ -1,5 +1,5 @@
 //! A campaign's summary with its violations grouped by their evidence. [`Summary`] alone sees only
-//! each run's [`Record`](super::Record), and cannot gain fields.
+//! each run's [`Record`](crate::search::triage::record::Record), and cannot gain fields.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,11 +7,16 @@ use serde::Serialize;
 
 use super::minimised::{Minimised, MinimisedRun, run_to_minimise, with_needs};
 use super::plan::{Plan, Shard};
-use super::summary::{KindRuns, Summary, group_violations, shard_records_by_slot};
-use super::{Cell, Ending, Example, Record, Tally};
-use crate::search::triage::{
-    Association, ComparedKind, Identity, KnownIssues, Leftovers, Line, Run, Severity, associate,
-};
+use super::summary::{Example, KindRuns, Summary, group_violations, shard_records_by_slot};
+use super::tally::Tally;
+use crate::judge::violation::Severity;
+use crate::search::triage::associations::{Association, ComparedKind, associate};
+use crate::search::triage::evidence::Line;
+use crate::search::triage::groups::Run;
+use crate::search::triage::identity::Identity;
+use crate::search::triage::known::KnownIssues;
+use crate::search::triage::record::{Cell, Ending, Record};
+use crate::search::triage::waived::Leftovers;
 
 /// Returns the associations of each of `groups`, which are the kinds of violation in `runs`.
 fn associations_of(groups: &[KindRuns<'_>], runs: &[Run<'_>]) -> Vec<Vec<Association>> {
@@ -78,12 +83,8 @@ pub struct Triaged {
 }
 
 impl Triaged {
-    /// Regroups the violations in `summary` by the evidence of its `runs`.
-    pub fn of(summary: Summary, runs: &[Run<'_>], known: &KnownIssues) -> Self {
-        Self::with_minimised_runs(summary, runs, known, &[])
-    }
-
-    /// Like [`of`](Self::of), but also uses the results of minimising some of the `runs`.
+    /// Regroups the violations in `summary` by the evidence of its `runs`, and by the results of
+    /// minimising some of them.
     pub fn with_minimised_runs(
         mut summary: Summary,
         runs: &[Run<'_>],

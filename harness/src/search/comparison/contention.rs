@@ -15,8 +15,9 @@ use rashomon_nemesis::{FaultKind, FaultPlan, Schedule};
 use super::plan::{SharedPlan, WARM_UP};
 use super::summary::Candidate;
 use crate::operation::Operation;
+use crate::plan::Plan;
+use crate::plan::capabilities::Capabilities;
 use crate::plan::streams::{Stream, stream};
-use crate::plan::{Capabilities, Plan};
 use crate::workload::script::{Planned, Script};
 
 /// The length of the run, unless the comparison's time limit is shorter.

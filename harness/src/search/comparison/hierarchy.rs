@@ -3,20 +3,24 @@
 use std::borrow::Cow;
 use std::cmp::Reverse;
 
-use rashomon_checker::consistency::{
-    self, Anomaly, Guarantee, GuaranteeResult, NOT_READ, NOT_READ_TWICE,
-};
-use rashomon_checker::transactions::{self, Level};
-use rashomon_checker::verdict::Counterexample;
+use rashomon_checker::consistency::Guarantee;
+use rashomon_checker::internal::common::sort;
+use rashomon_checker::internal::consistency::check::check;
+use rashomon_checker::internal::consistency::hierarchy::Anomaly;
+use rashomon_checker::internal::consistency::result::{GuaranteeResult, NOT_READ, NOT_READ_TWICE};
+use rashomon_checker::internal::transactions::violation::Violation;
+use rashomon_checker::internal::verdict::check::isolation;
+use rashomon_checker::internal::verdict::counterexample::{Counterexample, OperationLine};
+use rashomon_checker::internal::verdict::guarantees::{LINEARIZABLE, OrderConstraint, Row, Status};
+use rashomon_checker::verdict::subject::Subject;
+use rashomon_checker::verdict::{Guarantees, Level};
 use serde::{Deserialize, Serialize};
 
 use super::measured_run::options_of;
-use crate::guarantees::{Guarantees, LINEARIZABLE, OrderConstraint, Row, Status};
-use crate::isolation;
 use crate::judge::Judged;
-use crate::results::{Coverage, OperationLine, Results};
-use crate::subject::Subject;
-use crate::workload::WorkloadName;
+use crate::results::Results;
+use crate::results::statistics::Coverage;
+use crate::workload::name::WorkloadName;
 
 /// The doubt about a guarantee whose check gave no reason.
 const UNDECIDED: &str = "the check was undecided";
@@ -39,7 +43,7 @@ pub struct Example {
     pub cycle: Vec<OrderConstraint>,
     /// The dependency cycle, if the guarantee is an isolation level.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub transactions: Option<Box<transactions::Violation>>,
+    pub transactions: Option<Box<Violation>>,
     /// The full explanation, if the guarantee is linearizability.
     #[serde(skip)]
     pub finding: Option<Counterexample>,
@@ -62,7 +66,7 @@ impl Interval {
     /// Returns the interval for an event that occurred `happened` times in `trials` trials, or
     /// `None` if `trials` is 0. Uses the rule of three (Hanley and Lippman-Hand 1983) if the event
     /// occurred never or always, and Wilson's score interval otherwise.
-    pub fn of(happened: u64, trials: u64) -> Option<Self> {
+    pub(crate) fn of(happened: u64, trials: u64) -> Option<Self> {
         if trials == 0 {
             return None;
         }
@@ -134,7 +138,6 @@ impl GuaranteeSummary {
     }
 
     /// Returns whether no run exercised the guarantee, as opposed to leaving it undecided.
-    #[doc(hidden)]
     pub fn is_untested(&self) -> bool {
         self.status() == Status::Unknown && self.doubt.is_none()
     }
@@ -148,7 +151,7 @@ pub struct Hierarchy(pub Vec<GuaranteeSummary>);
 
 impl Hierarchy {
     /// Creates empty results for the guarantees that `workload` can test.
-    pub fn new(given: &Guarantees, workload: WorkloadName) -> Self {
+    pub(crate) fn new(given: &Guarantees, workload: WorkloadName) -> Self {
         let entries = match workload.model.parse() {
             Ok(Subject::Transactions(_)) => {
                 let is_given = |level| given.level().is_some_and(|given| given.implies(level));
@@ -176,13 +179,9 @@ impl Hierarchy {
         Hierarchy(entries)
     }
 
-    /// Adds the results of one run to the counts of every guarantee.
-    pub fn add(&mut self, results: &Results) {
-        self.add_results(results, None, &[]);
-    }
-
-    /// Like [`Self::add`]. A guarantee that the `contention` run of the same seed violated counts as
-    /// violated, unless that run was exempt from the claim.
+    /// Adds the results of one run to the counts of every guarantee. A guarantee that the
+    /// `contention` run of the same seed violated counts as violated, unless that run was exempt from
+    /// the claim.
     pub(super) fn add_with_contention(&mut self, measured: &Judged, contention: Option<&Judged>) {
         let results = contention.map(|run| &run.results);
         self.add_results(&measured.results, results, &vacuous_guarantees(measured));
@@ -269,7 +268,7 @@ fn implied_result(ladder: &Hierarchy, blank: &GuaranteeSummary) -> Option<Guaran
 fn sort_levels(entries: &mut [GuaranteeSummary]) {
     let level_of = |entry: &GuaranteeSummary| entry.name.parse::<Level>().ok();
     let levels: Vec<Level> = entries.iter().filter_map(level_of).collect();
-    rashomon_checker::sort::by(entries, |entry| {
+    sort::by(entries, |entry| {
         let is_implied = |other: &&Level| level_of(entry).is_some_and(|own| own.implies(**other));
         Reverse(levels.iter().filter(is_implied).count())
     });
@@ -286,7 +285,7 @@ fn vacuous_guarantees(Judged { results, history }: &Judged) -> Vec<&'static str>
             && results.guarantees.iter().all(|row| row.guarantee != guarantee.as_str())
     };
     let unchecked: Vec<Guarantee> = Guarantee::ALL.into_iter().filter(is_unchecked).collect();
-    let rows = consistency::check(history, &unchecked, &options_of(&results.plan));
+    let rows = check(history, &unchecked, &options_of(&results.plan));
     let vacuous = rows.iter().filter(|row| match &row.finding {
         GuaranteeResult::Held { tested } => *tested == 0,
         GuaranteeResult::Unknown { why } => [NOT_READ, NOT_READ_TWICE].contains(&why.as_str()),

@@ -5,15 +5,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rashomon_checker::consistency::{Atomicity, Options, atomicity, staleness_of};
-use rashomon_checker::history::{History, Operation, Outcome};
+use rashomon_checker::History;
+use rashomon_checker::internal::consistency::hierarchy::atomicity::{self, Atomicity};
+use rashomon_checker::internal::consistency::options::Options;
+use rashomon_checker::internal::consistency::staleness::staleness_of;
+use rashomon_checker::internal::history::operation::{Operation, Outcome};
 use rashomon_nemesis::Node;
 
 use super::anomalies::is_acknowledged_write;
 use super::sides::{RecordedFault, side_of};
 use crate::facts::is_mismatch;
 use crate::run::fault_log::FaultSpan;
-use crate::run::{FINAL_READERS, Recovery};
+use crate::run::final_readers::FINAL_READERS;
+use crate::run::recovery::Recovery;
 use crate::workload::script::{Planned, Script};
 
 /// Request counts and latencies.
@@ -39,7 +43,7 @@ impl Load {
     }
 
     /// Adds the counts of another run.
-    pub fn add(&mut self, other: Load) {
+    pub(crate) fn add(&mut self, other: Load) {
         self.due += other.due;
         self.left_out += other.left_out;
         self.answered += other.answered;
@@ -48,7 +52,7 @@ impl Load {
 
     /// Returns the share of scheduled requests that got a response, or `None` if none was
     /// scheduled.
-    pub fn share(&self) -> Option<f64> {
+    pub(crate) fn share(&self) -> Option<f64> {
         (self.due > 0).then(|| self.answered as f64 / self.due as f64)
     }
 }
@@ -97,7 +101,7 @@ pub struct Measures {
 
 impl Measures {
     /// Measures a run of `script` on a cluster of `nodes` nodes.
-    pub fn of(
+    pub(crate) fn of(
         history: &History,
         faults: &[FaultSpan],
         (script, nodes, client_links): (&Script, u16, bool),
@@ -292,10 +296,15 @@ fn was_served(operation: Operation<'_>) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use rashomon_checker::history::read_bytes;
+    use rashomon_checker::History;
+    use rashomon_checker::internal::consistency::options::Options;
+    use rashomon_checker::internal::history::read::read_bytes;
+    use rashomon_nemesis::Node;
 
     use super::super::sides::tests::span;
     use super::*;
+    use crate::run::final_readers::FINAL_READERS;
+    use crate::run::recovery::Recovery;
 
     /// Returns one line of a history file. Failed operations get a mismatch error.
     fn history_line(

@@ -1,14 +1,13 @@
 //! One run of a comparison: its verdict and its measurements.
 
-use rashomon_checker::consistency::Options;
-use rashomon_checker::history::Event;
-use rashomon_checker::verdict::FindingKind;
+use rashomon_checker::internal::consistency::options::Options;
+use rashomon_checker::internal::verdict::finding::FindingKind;
 
 use super::measure::Measures;
-use crate::judge::{EvaluationError, Judged, Scope, judge_events};
-use crate::plan::{Capabilities, Plan};
-use crate::run::Recovery;
-use crate::system::Profile;
+use crate::judge::Judged;
+use crate::plan::Plan;
+use crate::plan::capabilities::Capabilities;
+use crate::system::profile::Profile;
 use crate::workload::script::Script;
 
 /// One checked and measured run.
@@ -21,36 +20,13 @@ pub struct MeasuredRun {
 }
 
 impl MeasuredRun {
-    /// Checks and measures a run of the operations in `script`. A run without faults would normally
-    /// be UNKNOWN. That rule is waived here, so that the store can still be compared.
-    ///
-    /// # Errors
-    /// Fails if the events do not form a history.
-    pub fn of(
-        plan: &Plan,
-        script: &Script,
-        events: &[Event],
-        recovery: Recovery,
-        scope: &Scope,
-    ) -> Result<Self, EvaluationError> {
-        let mut judged = judge_events(plan, events, recovery, scope)?;
-        if judged.results.coverage.actual_faults().next().is_none() {
-            judged.results.waive(FindingKind::NoEffectiveFault);
-        }
-        Ok(MeasuredRun::with_measurements(judged, script))
-    }
-
     /// Measures a run that has been checked.
     pub fn new(judged: Judged) -> Self {
         let script = script_of(&judged.results.plan);
-        MeasuredRun::with_measurements(judged, &script)
-    }
-
-    fn with_measurements(judged: Judged, script: &Script) -> Self {
         let Judged { results, history } = &judged;
         let plan = &results.plan;
         let options = options_of(plan);
-        let of = (script, plan.nodes, plan.client_links);
+        let of = (&script, plan.nodes, plan.client_links);
         let measures =
             Measures::of(history, &results.coverage.faults, of, &results.recovery, &options);
         MeasuredRun { judged, measures }

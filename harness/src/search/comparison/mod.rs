@@ -20,8 +20,8 @@
 pub mod anomalies;
 mod contention;
 pub mod hierarchy;
-pub mod measure;
-mod measured_run;
+mod measure;
+pub mod measured_run;
 pub mod plan;
 mod sides;
 pub mod summary;
@@ -29,13 +29,12 @@ pub mod summary;
 mod test_store;
 #[cfg(test)]
 mod tests;
-mod totals;
+pub mod totals;
 pub mod tradeoff;
-#[doc(hidden)]
 pub mod visibility;
 pub mod warnings;
 
-use rashomon_checker::verdict::VerdictKind;
+use rashomon_checker::VerdictKind;
 use serde::Serialize;
 
 use summary::StoreSummary;
@@ -62,7 +61,7 @@ pub struct Comparison {
 
 impl Comparison {
     /// The current version of the JSON schema.
-    pub const SCHEMA: u32 = 2;
+    const SCHEMA: u32 = 2;
 
     /// Creates the comparison, and computes its digest and summary sentences.
     pub fn new(

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use rashomon_nemesis::{FaultKinds, FaultPlan, Schedule, Step, verbs};
+use rashomon_nemesis::internal::language::schedule::Step;
+use rashomon_nemesis::internal::language::verbs;
+use rashomon_nemesis::{FaultKinds, FaultPlan, Schedule};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
@@ -10,7 +12,7 @@ use super::summary::Candidate;
 use crate::plan::Plan;
 use crate::plan::streams::{Stream, stream};
 use crate::system::System;
-use crate::workload::WorkloadName;
+use crate::workload::name::WorkloadName;
 use crate::workload::script::{Planned, Script};
 
 /// Delay before the first operation or fault, during which a simulated cluster elects its first
@@ -61,7 +63,7 @@ pub struct SharedPlan {
     /// Number of nodes. Ignored for single-node stores.
     pub nodes: u16,
     /// Number of clients that operations are assigned to. When such a client is busy, a spare
-    /// client from the [pool](Self::pool) takes the operation.
+    /// client from the pool takes the operation.
     pub concurrency: u16,
     /// Operations per second, all clients together.
     pub rate: f64,
@@ -89,7 +91,7 @@ impl SharedPlan {
 
     /// Returns the size of the client pool. Each node gets enough clients to sustain the request
     /// rate even if every operation times out, up to 400 clients in total.
-    pub fn pool(&self) -> u16 {
+    fn pool(&self) -> u16 {
         let (nodes, concurrency) = (self.nodes.max(1), self.concurrency.max(1));
         // Operations are assigned to clients round-robin, so this is the share of operations sent
         // to the node with the most clients.
@@ -182,9 +184,12 @@ impl SharedPlan {
 
 #[cfg(test)]
 pub(super) mod tests {
+    use rashomon_checker::verdict::Guarantees;
+    use rashomon_nemesis::FaultKinds;
+
     use super::*;
-    use crate::guarantees::Guarantees;
-    use crate::system::Profile;
+    use crate::system::profile::Profile;
+    use crate::workload::name::WorkloadName;
 
     pub(in super::super) fn shared_plan() -> SharedPlan {
         SharedPlan {

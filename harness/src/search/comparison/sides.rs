@@ -98,6 +98,8 @@ pub(super) fn side_of<'a, 'span: 'a>(
 
 #[cfg(test)]
 pub(super) mod tests {
+    use rashomon_nemesis::Node;
+
     use super::*;
 
     pub(in crate::search::comparison) fn span(done: &str, from: u64, to: u64) -> FaultSpan {

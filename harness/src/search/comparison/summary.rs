@@ -4,27 +4,29 @@ use std::collections::BTreeSet;
 use std::mem::take;
 use std::path::PathBuf;
 
-use rashomon_checker::consistency::Bounds;
+use rashomon_checker::VerdictKind;
+use rashomon_checker::internal::consistency::hierarchy::atomicity::Bounds;
+use rashomon_checker::internal::verdict::guarantees::{Row, Status, untested_clauses};
+use rashomon_checker::verdict::Guarantees;
 use serde::Serialize;
 
 use super::anomalies::{AnomalyCount, Uncounted, add_anomalies};
 use super::hierarchy::Hierarchy;
 use super::measure::{Load, Measures};
-pub use super::measured_run::MeasuredRun;
-use super::measured_run::{options_of, script_of};
+use super::measured_run::{MeasuredRun, options_of, script_of};
 use super::plan::SharedPlan;
-use super::totals::RunMeasures;
-pub use super::totals::Totals;
+use super::totals::{RunMeasures, Totals};
 use super::tradeoff::{Choice, Tradeoff};
 use super::visibility::Visibility;
 use super::warnings::{Warning, add_warnings};
-use crate::guarantees::{Guarantees, Row, Status, untested_clauses};
 use crate::judge::Judged;
-use crate::results::{Latency, Results, VerdictKind};
-use crate::run::ProbeLog;
+use crate::plan::store_name::as_given;
+use crate::results::Results;
+use crate::results::statistics::Latency;
 use crate::run::fault_log::FaultSpan;
-use crate::system::Profile;
-use crate::workload::WorkloadName;
+use crate::run::probe::log::ProbeLog;
+use crate::system::profile::Profile;
+use crate::workload::name::WorkloadName;
 
 /// A store to be compared.
 #[derive(Clone, Debug)]
@@ -39,7 +41,7 @@ pub struct Candidate {
 
 impl Candidate {
     /// Returns the guarantees to check.
-    pub fn guarantees(&self) -> Guarantees {
+    pub(crate) fn guarantees(&self) -> Guarantees {
         let given = &self.profile.guarantees;
         let expect = self.expect.clone();
         expect.map_or_else(|| given.clone(), |expect| expect.with_default_clocks(given))
@@ -200,7 +202,6 @@ pub struct Staleness {
     pub delta_ns: Option<u64>,
 }
 
-#[doc(hidden)]
 impl Staleness {
     /// Returns whether the staleness of most reads is known, as it is for registers without siblings.
     pub fn is_measured(&self) -> bool {
@@ -215,7 +216,6 @@ pub struct StoreSummary {
     /// The store's name and settings.
     pub name: String,
     /// The same for display, with the name that a store file declares in place of its path.
-    #[doc(hidden)]
     #[serde(skip)]
     pub label: String,
     /// Number of nodes.
@@ -260,11 +260,9 @@ pub struct StoreSummary {
     /// Staleness of reads.
     pub age: Staleness,
     /// Replication lag and the time to agree, if they were measured.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub visibility: Option<Visibility>,
     /// Whether the store got writes in place of compare-and-sets, which it lacks.
-    #[doc(hidden)]
     #[serde(skip)]
     pub lacks_cas: bool,
     /// The PACELC classification.
@@ -301,7 +299,7 @@ pub struct Timeline {
 impl StoreSummary {
     /// Creates empty results for `candidate` under `workload`.
     pub fn new(candidate: &Candidate, workload: WorkloadName) -> Self {
-        let name = crate::plan::as_given(&candidate.profile.name);
+        let name = as_given(&candidate.profile.name);
         StoreSummary::named(name, candidate.nodes, candidate.guarantees(), workload)
     }
 
@@ -414,7 +412,6 @@ impl StoreSummary {
     }
 
     /// Adds what the probe saw for the seed of the run that was added last.
-    #[doc(hidden)]
     pub fn add_probe(&mut self, log: Option<&ProbeLog>) {
         if let Some(run) = self.measured.last_mut() {
             run.delays = log.map(ProbeLog::delays);
@@ -422,7 +419,6 @@ impl StoreSummary {
     }
 
     /// Returns clauses that name the claimed guarantees which no run has tested, each after a semicolon.
-    #[doc(hidden)]
     pub fn untested_claims(&self) -> String {
         untested_clauses(&self.untested)
     }

@@ -5,15 +5,19 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use rashomon_checker::consistency::MISMATCH;
-use rashomon_checker::history::{Event, Value};
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::consistency::objects::MISMATCH;
+use rashomon_checker::internal::history::event::Event;
 use rashomon_nemesis::Node;
 
-use crate::operation::{Answer, Operation, Outcome, Step, field};
+use crate::operation::functions::field;
+use crate::operation::transaction::Step;
+use crate::operation::{Answer, Operation, Outcome};
+use crate::run::clients::Worker;
 use crate::run::entry::Entry;
-use crate::run::{Worker, fault_log};
-use crate::workload::WorkloadName;
-use crate::workload::bank::ACCOUNTS;
+use crate::run::fault_log;
+use crate::workload::name::WorkloadName;
+use crate::workload::transactions::bank::ACCOUNTS;
 
 const CLIENTS: u64 = 3;
 /// The time between two events. It is long, so that leases expire.

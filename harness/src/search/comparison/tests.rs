@@ -1,22 +1,24 @@
 //! Tests of a store's summary, on random histories.
 
+use rashomon_checker::VerdictKind;
 use rashomon_nemesis::FaultKinds;
 
+use super::measured_run::MeasuredRun;
 use super::plan::SharedPlan;
 use super::plan::tests::{candidate, shared_plan};
-use super::summary::{MeasuredRun, RequestStats, StoreSummary};
+use super::summary::{RequestStats, StoreSummary};
 use super::test_store;
 use super::tradeoff::{Choice, Tradeoff};
 use super::visibility::Visibility;
 use super::warnings::Figures;
+use crate::judge::Judged;
+use crate::judge::check::{Scope, complete, judge_events};
 use crate::judge::machine_delay::MachineDelay;
-use crate::judge::{Judged, Scope, complete, judge_events};
-use crate::results::VerdictKind;
-use crate::run::Recovery;
 use crate::run::fault_log::FaultSpan;
-use crate::run::probe::{Delays, Ending, Sample};
-use crate::run::run_dir::RunDir;
-use crate::workload::WorkloadName;
+use crate::run::probe::log::{Delays, Ending, Sample};
+use crate::run::recovery::Recovery;
+use crate::run_files::run_dir::RunDir;
+use crate::workload::name::WorkloadName;
 
 fn small_plan(workload: WorkloadName) -> SharedPlan {
     let nemesis = FaultKinds::default();

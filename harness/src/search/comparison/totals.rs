@@ -1,13 +1,13 @@
 //! Computes a store's figures, for all of its runs or for one.
 
-use rashomon_checker::consistency::Bounds;
+use rashomon_checker::internal::consistency::hierarchy::atomicity::Bounds;
 use serde::Serialize;
 
 use super::measure::{Load, Measures};
 use super::summary::{Availability, Cost, RequestStats, Staleness};
 use super::visibility::Visibility;
-use crate::results::Latency;
-use crate::run::probe::Delays;
+use crate::results::statistics::Latency;
+use crate::run::probe::log::Delays;
 
 /// What is kept of a run until its store's summary is finished.
 #[derive(Debug)]

@@ -6,12 +6,11 @@
 //! a local replica or coordinates first (Abadi, "Consistency Tradeoffs in Modern Distributed
 //! Database System Design", 2012).
 
-use rashomon_checker::consistency::Bounds;
+use rashomon_checker::internal::verdict::guarantees::{LINEARIZABLE, Status};
 use serde::Serialize;
 
 use super::plan::Mode;
 use super::summary::{RequestStats, StoreSummary};
-use crate::guarantees::{LINEARIZABLE, Status};
 use crate::text::figures::count;
 
 /// The side of the CAP or PACELC trade-off that a store favoured in the measured runs.
@@ -56,7 +55,7 @@ const MIN_BASELINE_AVAILABILITY: f64 = 0.5;
 
 impl Tradeoff {
     /// Classifies a store by the results of its runs.
-    pub fn of(summary: &StoreSummary) -> Self {
+    pub(crate) fn of(summary: &StoreSummary) -> Self {
         let linearizable =
             summary.ladder.get(LINEARIZABLE).map_or(Status::Unknown, |entry| entry.status());
         let minority = &summary.cost.minority;
@@ -110,7 +109,7 @@ impl Tradeoff {
 }
 
 /// Returns a few summary sentences for each store.
-pub fn sentences(standings: &[StoreSummary], _manner: Mode) -> Vec<String> {
+pub(crate) fn sentences(standings: &[StoreSummary], _manner: Mode) -> Vec<String> {
     let describe = |store: &StoreSummary| {
         let mut parts = vec![
             availability_sentence(store),
@@ -192,16 +191,6 @@ fn partition_sentence(summary: &StoreSummary) -> String {
     )
 }
 
-/// Formats the bounds on k-atomicity: `1`, `3–5` or `9 or more`.
-pub fn writes(k: Option<Bounds<u32>>) -> String {
-    match k {
-        None => "–".into(),
-        Some(Bounds { at_least, at_most: Some(most) }) if at_least == most => most.to_string(),
-        Some(Bounds { at_least, at_most: Some(most) }) => format!("{at_least}–{most}"),
-        Some(Bounds { at_least, at_most: None }) => format!("{at_least} or more"),
-    }
-}
-
 /// Formats availability as `99.8 %`, or `–` if there were no requests.
 pub fn percent(share: &RequestStats) -> String {
     match share.availability {
@@ -216,7 +205,7 @@ pub fn percent(share: &RequestStats) -> String {
 mod tests {
     use super::*;
     use crate::search::comparison::plan::tests::candidate;
-    use crate::workload::WorkloadName;
+    use crate::workload::name::WorkloadName;
 
     #[test]
     fn a_store_that_was_unavailable_before_the_faults_is_not_classified() {

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use crate::run::probe::{Delays, Ending, RESOLUTION_NS, Sample};
+use crate::run::probe::log::{Delays, Ending, RESOLUTION_NS, Sample};
 
 /// How long writes took to appear at every node. The figures come from a probe that writes keys of
 /// its own once, and reads each at every node until it appears. A figure without a sample is absent.
@@ -145,6 +145,7 @@ fn distribution(mut samples: Vec<Sample>) -> Vec<Step> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::run::probe::log::{Delays, Ending, Sample};
 
     #[test]
     fn the_lag_of_a_write_is_a_lower_bound_unless_it_is_complete_at_every_node() {

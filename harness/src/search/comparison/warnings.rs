@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use crate::facts::{self, WarningKind};
+use crate::facts::notes::{self, WarningKind};
 use crate::results::Results;
 
 /// A group of a store's figures.
@@ -57,7 +57,7 @@ pub(super) fn add_warnings(
     contention: Option<&Results>,
 ) {
     let seed = measured.plan.seed;
-    let of_run = |results| Results::verdict_warnings(results).map(facts::Warning::read);
+    let of_run = |results| Results::verdict_warnings(results).map(notes::Warning::read);
     for warning in of_run(measured) {
         add_warning(warnings, warning, seed, false);
     }
@@ -72,13 +72,13 @@ pub(super) fn add_warnings(
 
 fn add_warning(
     warnings: &mut Vec<Warning>,
-    warning: facts::Warning<'_>,
+    warning: notes::Warning<'_>,
     seed: u64,
     under_contention: bool,
 ) {
     let is_same = |known: &&mut Warning| {
         known.under_contention == under_contention
-            && facts::Warning::read(&known.message).repeats(warning)
+            && notes::Warning::read(&known.message).repeats(warning)
     };
     match warnings.iter_mut().find(is_same) {
         Some(known) if known.seeds.last() == Some(&seed) => {}

@@ -9,10 +9,13 @@ use std::collections::BTreeSet;
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use rashomon_nemesis::{CrashPoint, Directive, Fault};
+use rashomon_nemesis::internal::language::directive::Directive;
+use rashomon_nemesis::internal::language::fault::Fault;
+use rashomon_nemesis::internal::language::fault::crash_point::CrashPoint;
 
 use super::drill::FIRST_DRILLS;
-use super::search_space::{Space, StoreConfig, UPGRADE, workload_weight};
+use super::search_space::store_config::{StoreConfig, UPGRADE};
+use super::search_space::{Space, workload_weight};
 use super::state::Hunt;
 use super::timeline::Timeline;
 use super::timeline::step::{Step, StepExt};
@@ -20,16 +23,16 @@ use super::trial::{Setup, Trial};
 use super::walk::{self, Walk};
 use crate::judge::fault_kinds::{KILL, POWER_LOSS};
 use crate::plan::Plan;
-use crate::system::{Variation, log_uniform};
-use crate::workload::WorkloadName;
+use crate::system::variation::{Variation, log_uniform};
 use crate::workload::commands::Commands;
+use crate::workload::name::WorkloadName;
 
 pub(super) const NO_FAULTS: &str = "no faults";
 pub(super) const RANDOM_WALK: &str = "random walk";
 pub(super) const DRILL: &str = "drill";
 
 /// ID of the random number stream used to generate runs. It differs from every
-/// [`Stream`](crate::streams::Stream).
+/// [`Stream`](crate::plan::streams::Stream).
 const RNG_STREAM_ID: u64 = 300;
 /// Maximum number of attempts to generate a run that avoids reproducing a violation already found.
 const GENERATION_ATTEMPTS_MAX: usize = 24;

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use rashomon_nemesis::CrashPoint;
+use rashomon_nemesis::internal::language::fault::crash_point::CrashPoint;
 use serde::{Deserialize, Serialize};
 
 use super::outcome::Outcome;
@@ -21,7 +21,7 @@ const MEASUREMENT_RUNS: u32 = 8;
 /// The purpose of a rerun during minimisation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum Phase {
+pub(crate) enum Phase {
     /// Testing whether a shorter fault schedule still reproduces the violation.
     Search,
     /// Measuring the reproduction rate.
@@ -29,7 +29,7 @@ pub enum Phase {
 }
 
 /// Runs fault schedules on fresh clusters, to test whether they reproduce a violation.
-pub trait Attempts {
+pub(crate) trait Attempts {
     /// Runs `timeline`, and returns whether the violation occurred. Returns `None` if the time
     /// budget for `phase` is used up.
     fn attempt(&mut self, timeline: &Timeline, phase: Phase) -> Option<bool>;
@@ -42,13 +42,11 @@ pub trait Attempts {
 
     /// Returns whether a run takes much less time than its length, so that more candidates are
     /// worth trying.
-    #[doc(hidden)]
     fn has_fast_runs(&self) -> bool {
         false
     }
 
     /// Returns a number that selects the new seeds of fast runs.
-    #[doc(hidden)]
     fn seed_offset(&self) -> u64 {
         0
     }
@@ -59,7 +57,7 @@ pub trait Attempts {
 
 /// A change to a run's setup that makes it simpler.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Simplification {
+pub(crate) enum Simplification {
     /// Fewer operations per second.
     LowerLoad,
     /// The workload without its options, and the store's own client timeout.
@@ -104,7 +102,11 @@ impl Minimised {
 
 /// Finds out whether the violation needs faults at all, and which cycle of a drill causes it. Then
 /// measures its rate with a few runs. The arguments are those of [`minimise`].
-pub fn measure(original: &Timeline, outcome: &Outcome, attempts: &mut dyn Attempts) -> Minimised {
+pub(crate) fn measure(
+    original: &Timeline,
+    outcome: &Outcome,
+    attempts: &mut dyn Attempts,
+) -> Minimised {
     let mut search = ScheduleShrinker::new(original, outcome, attempts);
     // `None` only means that the time is used up.
     if search.try_without_faults() != Some(true) {
@@ -117,7 +119,11 @@ pub fn measure(original: &Timeline, outcome: &Outcome, attempts: &mut dyn Attemp
 
 /// Minimises `original`, a fault schedule that caused a violation in a run with the given
 /// `outcome`. The result never has more lines than `original`.
-pub fn minimise(original: &Timeline, outcome: &Outcome, attempts: &mut dyn Attempts) -> Minimised {
+pub(crate) fn minimise(
+    original: &Timeline,
+    outcome: &Outcome,
+    attempts: &mut dyn Attempts,
+) -> Minimised {
     let mut search = ScheduleShrinker::new(original, outcome, attempts);
     // `None` only means that the time is used up.
     let _ = search.shrink();

@@ -1,8 +1,8 @@
 //! Hunts: campaigns that choose their own runs in order to find bugs without guidance.
 //!
 //! This module chooses runs and summarises results; it starts no processes. A hunt is stored as a
-//! [campaign](crate::campaign) of one store. Each line of its log is an [`Entry`]: the usual run
-//! record plus hunt-specific data (a [`Note`]). The hunt's whole state is rebuilt from the log, so
+//! [campaign](super::campaign) of one store. Each line of its log is an [`Entry`](state::Entry): the usual run
+//! record plus hunt-specific data (a [`Note`](state::Note)). The hunt's whole state is rebuilt from the log, so
 //! it can be resumed, sharded and merged.
 //!
 //! | module | purpose |
@@ -18,41 +18,29 @@
 //! | `scheduler` | divides the time between searching, measuring and minimising |
 //! | `summary` | the result |
 
-pub(crate) mod coverage;
+pub mod coverage;
 mod drill;
 mod generate;
 mod minimise;
-mod outcome;
+pub mod outcome;
 pub mod scheduler;
-mod search_space;
+pub mod search_space;
 mod shrinker;
-mod state;
-mod summary;
+pub mod state;
+pub mod summary;
 #[cfg(test)]
 mod tests;
-mod timeline;
+pub(crate) mod timeline;
 mod trial;
 mod violation_group;
-mod walk;
+pub mod walk;
 
-pub use coverage::drills::ActivityCounts;
-pub use coverage::properties::PropertyRuns;
-pub use coverage::untested::UntestedFaults;
-pub use minimise::{Attempts, Minimised, Phase, minimise};
-pub use minimise::{Simplification, measure};
-pub use outcome::{Outcome, Weakness};
-pub use search_space::{Choices, Space};
-pub use search_space::{Finder, Omission};
-pub use state::{Entry, Hunt, Note, Reproduction};
-pub use summary::{Covered, PointCounts, Summary, SuspectedBug, WeaknessSeen};
-pub use timeline::Timeline;
-pub use trial::{Setup, Trial};
-pub use walk::SimulatedRun;
+use rashomon_checker::internal::common::text::quote;
 
-use crate::search::campaign::{Cell, Part, Plan, Shard};
+use crate::plan::store_name::as_given;
+use crate::search::campaign::plan::{Part, Plan, Shard};
 use crate::search::comparison::plan::Mode;
-pub use crate::search::triage::{FatalLine, Severity, WaivedFinding};
-use crate::text::shell::quote;
+use crate::search::triage::record::Cell;
 
 /// Number of consecutive run seeds reserved for one hunt, so that hunts with different seeds share
 /// no runs.
@@ -62,7 +50,7 @@ const SEEDS_PER_HUNT: u64 = 1_000_000;
 /// budget ends the hunt.
 pub fn plan(store: &str, bug: Option<&str>, seed: u32, shard: Shard) -> Plan {
     let planted = bug.map_or(String::new(), |bug| format!(" --bug {bug}"));
-    let given = quote(crate::plan::as_given(store));
+    let given = quote(as_given(store));
     let command = format!("rashomon hunt --store {given}{planted} --seed {seed}");
     let (store, bug) = (store.to_owned(), bug.map(str::to_owned));
     let cell = Cell { store, bug, workload: "all".into(), faults: Cell::HUNT.into() };

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::OnceLock;
 
-use rashomon_nemesis::{CrashPoint, SeenPoint};
+use rashomon_checker::internal::common::sort;
+use rashomon_nemesis::internal::language::fault::crash_point::{CrashPoint, SeenPoint};
 use serde::{Deserialize, Serialize};
 
 use super::coverage::point_coverage::CrashPointCoverage;
@@ -18,8 +19,13 @@ use super::timeline::step::{Step, StepExt};
 use super::trial::{Setup, Trial};
 use super::violation_group::{Trigger, ViolationGroup};
 use crate::judge::fault_kinds::Kinds;
-use crate::search::campaign::{Ending, Record, Signature};
-use crate::search::triage::{self, Evidence, Group, Identity, KnownIssues, Line, Run, Severity};
+use crate::judge::signature::Signature;
+use crate::judge::violation::Severity;
+use crate::search::triage::evidence::{Evidence, Line};
+use crate::search::triage::groups::{self, Group, Run};
+use crate::search::triage::identity::Identity;
+use crate::search::triage::known::KnownIssues;
+use crate::search::triage::record::{Ending, Record};
 
 /// One line of a hunt's log, which describes one run. After a run's violation has been minimised,
 /// an updated line for that run is appended. A rerun has the seed of the run that it repeats, and a
@@ -83,7 +89,7 @@ pub struct Reproduction {
 
 impl Reproduction {
     /// Creates a reproduction that refers to no run directories.
-    pub fn new(minimised: Minimised, command: String) -> Self {
+    pub(crate) fn new(minimised: Minimised, command: String) -> Self {
         Reproduction {
             minimised,
             command,
@@ -116,7 +122,7 @@ impl Reproduction {
 impl Entry {
     /// Returns the entry with the result of minimising its violation.
     #[must_use]
-    pub fn with_reproduction(mut self, reproduction: Reproduction) -> Self {
+    pub(crate) fn with_reproduction(mut self, reproduction: Reproduction) -> Self {
         self.note.points.clear();
         self.note.reproduction = Some(reproduction);
         self
@@ -185,12 +191,12 @@ impl Entry {
     }
 
     /// Returns the harm done by the run's worst violation that counts.
-    pub fn severity(&self) -> Option<Severity> {
+    pub(crate) fn severity(&self) -> Option<Severity> {
         Some(self.note.outcome.evidence.as_ref()?.counted().next()?.severity)
     }
 
     /// Returns whether the run shows a violation, or what a healthy cluster logs.
-    pub fn is_informative(&self) -> bool {
+    pub(crate) fn is_informative(&self) -> bool {
         let evidence = self.note.outcome.evidence.as_ref();
         self.record.kind.is_some() || evidence.is_some_and(|it| it.is_baseline(&self.record))
     }
@@ -340,7 +346,7 @@ impl Hunt {
 
     /// Attaches `reproduction` to the logged run `entry`, and returns the line to append to the
     /// log. That line has no waivers for known issues, which may change before the log is read.
-    pub fn attach(&mut self, entry: &Entry, reproduction: Reproduction) -> Entry {
+    pub(crate) fn attach(&mut self, entry: &Entry, reproduction: Reproduction) -> Entry {
         let mut entry = entry.clone().with_reproduction(reproduction);
         entry.note.outcome.evidence(&entry.record).revoke_known_issues(&mut entry.record);
         self.add(entry.clone());
@@ -358,13 +364,13 @@ impl Hunt {
 
     /// Returns one example run for each finding that has not been minimised. The flag is `true` if
     /// no earlier finding has the same kind of violation. Flagged runs are listed first.
-    pub fn unminimised(&self) -> Vec<(&Entry, bool)> {
+    pub(crate) fn unminimised(&self) -> Vec<(&Entry, bool)> {
         let mut symptoms = BTreeSet::new();
         let examples = self.violation_groups().into_iter().map(|it| it.example);
         let mut pending: Vec<_> =
             examples.map(|it| (it, symptoms.insert(&it.record.kind))).collect();
         pending.retain(|(entry, _)| !entry.is_minimised());
-        rashomon_checker::sort::by(&mut pending, |(_, is_new)| !is_new);
+        sort::by(&mut pending, |(_, is_new)| !is_new);
         pending
     }
 
@@ -375,7 +381,7 @@ impl Hunt {
     }
 
     /// Returns whether the logged run `rerun` belongs to the same finding as `entry`.
-    pub fn reproduces(&self, rerun: &Entry, entry: &Entry) -> bool {
+    pub(crate) fn reproduces(&self, rerun: &Entry, entry: &Entry) -> bool {
         self.group_of(entry).is_some_and(|it| it.entries.iter().any(|it| it.key() == rerun.key()))
     }
 
@@ -405,7 +411,7 @@ impl Hunt {
     }
 
     /// Returns the hunt's elapsed time, in seconds.
-    pub fn age(&self) -> f64 {
+    pub(crate) fn age(&self) -> f64 {
         self.entries.values().map(|entry| entry.note.ended_after).fold(0.0, f64::max)
     }
 
@@ -415,7 +421,7 @@ impl Hunt {
     }
 
     /// Returns the number of distinct findings.
-    pub fn findings(&self) -> usize {
+    pub(crate) fn findings(&self) -> usize {
         self.violation_groups().len()
     }
 
@@ -444,7 +450,7 @@ impl Hunt {
             return Vec::new();
         }
         let entries = Vec::from_iter(self.entries.values());
-        let groups = self.groups.get_or_init(|| triage::group(&self.runs()));
+        let groups = self.groups.get_or_init(|| groups::group(&self.runs()));
         groups.iter().map(|it| ViolationGroup::of(it, &entries)).collect()
     }
 

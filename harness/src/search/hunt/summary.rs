@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rashomon_checker::verdict::Finding;
+use rashomon_checker::internal::verdict::finding::Finding;
 use serde::{Deserialize, Serialize};
 
 use super::coverage::drills::ActivityCounts;
@@ -14,11 +14,15 @@ use super::state::{Entry, Hunt};
 use super::timeline::step::StepExt;
 use super::trial::Setup;
 use super::violation_group::ViolationGroup;
-use crate::facts::anomaly_name;
-use crate::search::campaign::{self, Counts, Ending, InconclusiveRuns, Shard, Signature, Tally};
-use crate::search::triage::{
-    Association, ComparedKind, FatalLine, Leftovers, Severity, WaivedFinding, associate,
-};
+use crate::facts::findings::anomaly_name;
+use crate::judge::signature::Signature;
+use crate::judge::violation::Severity;
+use crate::search::campaign::plan::Shard;
+use crate::search::campaign::summary::{self, Counts, InconclusiveRuns};
+use crate::search::campaign::tally::Tally;
+use crate::search::triage::associations::{Association, ComparedKind, associate};
+use crate::search::triage::record::Ending;
+use crate::search::triage::waived::{FatalLine, Leftovers, WaivedFinding};
 
 /// The result of a hunt.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -229,7 +233,7 @@ impl SuspectedBug {
 
 impl Hunt {
     /// Summarises the hunt. `campaign` is the campaign summary of the same records.
-    pub fn summary(&self, campaign: &campaign::Summary) -> Summary {
+    pub fn summary(&self, campaign: &summary::Summary) -> Summary {
         let mut weaknesses: BTreeMap<(String, &Vec<String>), WeaknessSeen> = BTreeMap::new();
         for entry in self.entries() {
             for weakness in &entry.note.outcome.weaknesses {
@@ -314,7 +318,7 @@ impl Hunt {
     }
 
     /// Returns the coverage so far.
-    pub fn coverage(&self) -> Covered {
+    pub(crate) fn coverage(&self) -> Covered {
         let (mut tested, mut crashes_tried, mut crashes_hit) = (Choices::default(), 0, 0);
         let mut effective_faults = BTreeMap::new();
         for entry in self.entries() {

@@ -6,7 +6,9 @@ use serde::{Deserialize, Serialize};
 
 use super::drill::Drill;
 use super::timeline::Timeline;
-use crate::plan::{Nemesis, Plan, Request, as_given};
+use crate::plan::Plan;
+use crate::plan::request::{self, Nemesis, Request};
+use crate::plan::store_name::as_given;
 use crate::system::{System, Unsuitable};
 
 /// The range of the rate to which a finding is minimised, in operations per second.
@@ -109,7 +111,7 @@ pub struct Trial {
 
 impl Trial {
     /// Describes the run of `plan` as a trial.
-    pub fn of(plan: &Plan) -> Self {
+    pub(crate) fn of(plan: &Plan) -> Self {
         let setup = Setup {
             store: plan.store.clone(),
             workload: plan.workload.to_string(),
@@ -129,7 +131,7 @@ impl Trial {
     /// Fails if the system does not support the trial.
     pub fn plan(&self, system: &dyn System, bug: Option<&str>) -> Result<Plan, Unsuitable> {
         let Trial { setup, timeline, .. } = self;
-        let workload = crate::plan::workload(system, &setup.workload)?;
+        let workload = request::workload(system, &setup.workload)?;
         let request = Request {
             nodes: Some(setup.nodes),
             bug: bug.map(str::to_owned),

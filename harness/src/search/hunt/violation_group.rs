@@ -2,13 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use rashomon_nemesis::CrashPoint;
+use rashomon_nemesis::internal::language::fault::crash_point::CrashPoint;
 
 use super::state::Entry;
 use super::trial::{Setup, Trial};
 use crate::judge::fault_kinds::{self, Kinds};
-use crate::search::campaign::Ending;
-use crate::search::triage::{Evidence, Group, Identity};
+use crate::search::triage::evidence::Evidence;
+use crate::search::triage::groups::Group;
+use crate::search::triage::identity::Identity;
+use crate::search::triage::record::Ending;
 
 /// Number of crash points with the same violation from which it is taken to need none in particular.
 const DISTINCT_POINTS_MAX: usize = 4;

@@ -18,6 +18,7 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use rashomon_checker::internal::common::sort;
 use serde::{Deserialize, Serialize};
 
 use super::evidence::Evidence;
@@ -25,7 +26,7 @@ use super::groups::Run;
 use super::record::{Cell, Ending};
 use crate::judge::fault_kinds::Kinds;
 use crate::judge::violation::Violation;
-use crate::plan::as_given;
+use crate::plan::store_name::as_given;
 use exact_test::{Table, Tail};
 
 /// Maximum probability that a campaign whose outcomes depend on nothing states any association.
@@ -262,7 +263,7 @@ impl Comparison {
                 has_steered_hunt,
             });
         }
-        rashomon_checker::sort::by(&mut samples, |sample| sample.seed);
+        sort::by(&mut samples, |sample| sample.seed);
         samples
     }
 

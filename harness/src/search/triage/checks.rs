@@ -2,7 +2,8 @@
 
 use std::borrow::Cow;
 
-use rashomon_checker::verdict::{Finding, FindingKind, VerdictKind};
+use rashomon_checker::VerdictKind;
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 
 use super::evidence::Evidence;
 use super::groups::Failure;
@@ -22,7 +23,6 @@ pub struct CheckReport<'a> {
     pub excuse: Option<String>,
 }
 
-#[doc(hidden)]
 impl Evidence {
     /// Returns the user's tests, commands and assertions that failed.
     pub fn failed_checks(&self) -> Vec<CheckReport<'_>> {

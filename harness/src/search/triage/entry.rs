@@ -6,7 +6,8 @@
 
 use std::collections::BTreeSet;
 
-use rashomon_checker::verdict::FindingKind;
+use rashomon_checker::internal::common::sort;
+use rashomon_checker::internal::verdict::finding::FindingKind;
 
 use super::groups::Failure;
 use super::known::Causes;
@@ -121,7 +122,7 @@ impl Circumstances {
     /// Returns the kinds in the sets of faults that contain no other set, or `any` if they are many.
     fn alternatives(&self) -> Kinds {
         let mut sets = Vec::from_iter(&self.fault_sets);
-        rashomon_checker::sort::by(&mut sets, |set| set.len());
+        sort::by(&mut sets, |set| set.len());
         let (mut smallest, mut kinds) = (Vec::<&Kinds>::new(), Kinds::new());
         for set in sets {
             if !smallest.iter().any(|smaller| smaller.is_subset(set)) {
@@ -140,7 +141,8 @@ impl Circumstances {
 mod tests {
     use super::super::record::Ending;
     use super::super::tests::{groups, kinds, run, simulated, waived};
-    use super::super::{Line, Run, group};
+    use crate::search::triage::evidence::Line;
+    use crate::search::triage::groups::{Run, group};
 
     fn is_waived(entry: &str, line: &Line) -> bool {
         waived(entry, line.clone()).record.ending == Ending::Valid

@@ -3,9 +3,12 @@
 use std::borrow::Borrow;
 use std::time::Duration;
 
-use rashomon_checker::history::{Event, History, read_file};
-use rashomon_checker::linearizability::Options;
-use rashomon_checker::verdict::{Counterexample, Finding, FindingKind, Findings};
+use rashomon_checker::internal::history::event::Event;
+use rashomon_checker::internal::history::read::read_file;
+use rashomon_checker::internal::verdict::counterexample::Counterexample;
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind, Findings};
+use rashomon_checker::internal::verdict::guarantees::LINEARIZABLE;
+use rashomon_checker::{History, Options, VerdictKind};
 use serde::{Deserialize, Serialize};
 
 use super::checks;
@@ -14,18 +17,20 @@ use super::measures::Measures;
 use super::node_logs::{self, Ordinary};
 use super::record::{Ending, Record};
 use super::simulation::Simulation;
-use crate::facts::stated_time;
-use crate::guarantees::LINEARIZABLE;
+use crate::facts::findings::stated_time;
+use crate::judge::Judged;
+use crate::judge::caveat::Caveat;
+use crate::judge::check::{Scope, judge_events};
 use crate::judge::fault_kinds::{self, Kinds};
 use crate::judge::signature::Signature;
 use crate::judge::violation::{Violation, Waiver, symptoms, without_consequences};
-use crate::judge::{Caveat, Judged, Scope, judge_events};
 use crate::logs::fatal::is_fatal_line;
 use crate::logs::templates::{self, Hash};
-use crate::plan::as_given;
-use crate::results::{Results, VerdictKind};
-use crate::run::run_dir::RunDir;
-use crate::workload::commands::Executions;
+use crate::plan::store_name::as_given;
+use crate::results::Results;
+use crate::run::machine;
+use crate::run_files::run_dir::RunDir;
+use crate::workload::commands::executions::Executions;
 
 /// Number of log lines that are kept of a run with a violation.
 const LINES_MAX: usize = 24;
@@ -106,7 +111,6 @@ impl Evidence {
     }
 
     /// Adds the command and the output of each failed check, which `run` has recorded.
-    #[doc(hidden)]
     pub fn add_executions(&mut self, run: &RunDir) {
         let executions = self.executions(run);
         self.violations.iter_mut().for_each(|violation| violation.add_execution(&executions));
@@ -163,7 +167,7 @@ impl Evidence {
             let own = recorded.iter().find(|(finding, _)| finding.message == violation.why);
             violation.at_ns = own
                 .map(|(_, time)| *time)
-                .or_else(|| stated_time(&violation.why).map(crate::run::nanoseconds));
+                .or_else(|| stated_time(&violation.why).map(machine::nanoseconds));
         }
     }
 
@@ -272,7 +276,7 @@ impl Evidence {
         });
     }
 
-    /// Undoes [`KnownIssues::waive`](super::KnownIssues::waive).
+    /// Undoes [`KnownIssues::waive`](super::known::KnownIssues::waive).
     pub(crate) fn revoke_known_issues(&mut self, record: &mut Record) {
         let is_known = |it: &mut Waiver| it.issue.is_some();
         let mut was_known = false;
@@ -358,7 +362,7 @@ pub struct Line {
 }
 
 impl Line {
-    /// Returns the run as [`group`](super::group) takes it.
+    /// Returns the run as [`group`](super::groups::group) takes it.
     pub fn as_run(&self) -> Run<'_> {
         Run { record: &self.record, evidence: self.evidence.as_ref(), needs: None }
     }

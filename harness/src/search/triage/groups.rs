@@ -12,13 +12,14 @@ use std::borrow::Cow;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
-use rashomon_checker::verdict::FindingKind;
+use rashomon_checker::internal::common::sort;
+use rashomon_checker::internal::verdict::finding::FindingKind;
+use rashomon_checker::internal::verdict::guarantees::LINEARIZABLE;
 
 use super::evidence::Evidence;
 use super::identity::{Basis, Identity};
 use super::record::{Cell, Ending, Record};
 use super::{checks, node_logs, related};
-use crate::guarantees::LINEARIZABLE;
 use crate::judge::fault_kinds::{self, Kinds};
 use crate::judge::violation::{Severity, Violation, is_part_of};
 use crate::logs::errors;
@@ -140,7 +141,7 @@ pub fn group(runs: &[Run<'_>]) -> Vec<Group> {
     let group = |(basis, mut members): (Basis, Vec<&Failure<'_>>)| {
         // Several commands of one run can fail with one error, and each is a member.
         let position = |member: &Failure<'_>| (member.index, std::ptr::from_ref(member).addr());
-        rashomon_checker::sort::by(&mut members, |member| position(member));
+        sort::by(&mut members, |member| position(member));
         members.dedup_by_key(|member| position(member));
         let runs = Vec::from_iter(BTreeSet::from_iter(members.iter().map(|member| member.index)));
         let identity = Identity::of(basis, &members);
@@ -154,9 +155,7 @@ pub fn group(runs: &[Run<'_>]) -> Vec<Group> {
         findings = related::join(findings);
     }
     let mut groups: Vec<Group> = findings.into_iter().map(group).collect();
-    rashomon_checker::sort::by(&mut groups, |group| {
-        (Reverse(group.identity.severity()), group.runs[0])
-    });
+    sort::by(&mut groups, |group| (Reverse(group.identity.severity()), group.runs[0]));
     groups
 }
 

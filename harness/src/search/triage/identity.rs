@@ -3,17 +3,19 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use rashomon_checker::verdict::FindingKind;
+use rashomon_checker::internal::common::sort;
+use rashomon_checker::internal::verdict::finding::FindingKind;
 
 use super::entry::Occurrences;
 use super::evidence::Evidence;
 use super::groups::Failure;
 use super::known::EntryText;
 use super::record::Record;
-use crate::judge::MAJORITY_STALLED;
 use crate::judge::fault_kinds::{self, Kinds};
 use crate::judge::signature::Signature;
-use crate::judge::violation::{Severity, Violation, crash_key, is_part_of, symptoms};
+use crate::judge::violation::{
+    MAJORITY_STALLED, Severity, Violation, crash_key, is_part_of, symptoms,
+};
 use crate::logs::fatal::Fatal;
 use crate::logs::{errors, templates};
 use crate::workload::commands::names_property;
@@ -97,7 +99,7 @@ impl Identity {
         }
         let mut symptoms = Vec::from_iter(symptoms.into_values());
         let is_first = |it: &Violation| it.signature == members[0].worst().signature;
-        rashomon_checker::sort::by(&mut symptoms, |(symptom, runs)| {
+        sort::by(&mut symptoms, |(symptom, runs)| {
             Reverse((!symptom.is_root_cause, symptom.severity, *runs, is_first(symptom)))
         });
         let settings = members.iter().map(|it| it.evidence.settings());
@@ -155,18 +157,18 @@ impl Identity {
     }
 
     /// Returns the harm done by the worst symptom.
-    pub fn severity(&self) -> Severity {
+    pub(crate) fn severity(&self) -> Severity {
         let all = self.symptoms.iter().map(|(violation, _)| violation.severity);
         all.fold(Severity::Outage, Severity::max)
     }
 
     /// Returns each symptom with its number of runs, the worst first.
-    pub fn symptoms(&self) -> Vec<(Signature, usize)> {
+    pub(crate) fn symptoms(&self) -> Vec<(Signature, usize)> {
         self.symptoms.iter().map(|(it, runs)| (it.signature.clone(), *runs)).collect()
     }
 
     /// Returns the log lines that identify the finding, if any do.
-    pub fn lines(&self) -> &[String] {
+    pub(crate) fn lines(&self) -> &[String] {
         &self.lines
     }
 
@@ -247,7 +249,7 @@ impl Identity {
     }
 
     /// Returns whether this finding and `other`, from another campaign, are the same bug.
-    pub fn is_same(&self, other: &Identity) -> bool {
+    pub(crate) fn is_same(&self, other: &Identity) -> bool {
         // Line numbers change with every build.
         let stable = |key: &str| key.replace(|c: char| c.is_ascii_digit(), "");
         let overlap = |one: &Kinds, other: &Kinds| one == other || !one.is_disjoint(other);

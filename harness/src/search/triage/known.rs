@@ -1,12 +1,12 @@
 //! Known issues: violations that are reported, but do not fail a test. Users list them in a TOML
-//! file, and the built-in databases declare theirs as [caveats](crate::judge::Caveat).
+//! file, and the built-in databases declare theirs as [caveats](crate::judge::caveat::Caveat).
 
 use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use rashomon_checker::verdict::FindingKind;
+use rashomon_checker::internal::verdict::finding::FindingKind;
 use regex::Regex;
 use serde::Deserialize;
 use toml::Spanned;
@@ -18,9 +18,9 @@ use crate::judge::fault_kinds::{self, Kinds};
 use crate::judge::violation::symptoms::{CRASH, LOST_WRITE, NOT_RECOVERED, STALE_READ};
 use crate::judge::violation::{Severity, Violation, Waiver};
 use crate::logs::fatal::is_fatal_line;
-use crate::run::run_dir::RunDir;
+use crate::run_files::run_dir::RunDir;
 use crate::text::text_file;
-use crate::workload::commands::Executions;
+use crate::workload::commands::executions::Executions;
 
 /// Separates the kinds of fault of which a condition requires one, as in `kill or pause`.
 const ALTERNATIVE: &str = " or ";

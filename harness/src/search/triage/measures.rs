@@ -5,16 +5,19 @@
 
 use std::collections::BTreeMap;
 
-use rashomon_checker::history::{History, Outcome, read_file};
+use rashomon_checker::History;
+use rashomon_checker::internal::history::operation::Outcome;
+use rashomon_checker::internal::history::read::read_file;
 use rashomon_nemesis::{FaultKind, FaultKinds};
 use serde::{Deserialize, Serialize};
 
 use super::evidence::Evidence;
-use crate::facts::NoteKind;
+use crate::facts::notes::NoteKind;
 use crate::judge::fault_kinds;
 use crate::judge::warnings::Outage;
-use crate::results::{Latency, Results};
-use crate::run::run_dir::RunDir;
+use crate::results::Results;
+use crate::results::statistics::Latency;
+use crate::run_files::run_dir::RunDir;
 
 /// Number of warnings that are kept of a run.
 const WARNINGS_MAX: usize = 8;
@@ -168,7 +171,7 @@ impl Evidence {
     }
 
     /// Returns the warnings that limit what the run's verdict shows.
-    pub fn warnings(&self) -> &[String] {
+    pub(crate) fn warnings(&self) -> &[String] {
         self.measures.as_ref().map_or(&[], |measures| &measures.warnings)
     }
 }
@@ -177,7 +180,7 @@ impl Evidence {
 mod tests {
     use std::time::Duration;
 
-    use rashomon_nemesis::Schedule;
+    use rashomon_nemesis::{FaultKind, FaultKinds, Schedule};
 
     use super::*;
 

@@ -1,6 +1,6 @@
 //! Decides which violations are the same bug, and which of them are already known.
 //!
-//! Each run's [`Evidence`] is stored in the log of its campaign or hunt. Everything else is
+//! Each run's [`Evidence`](evidence::Evidence) is stored in the log of its campaign or hunt. Everything else is
 //! computed from that evidence, so `test`, `campaign`, `hunt` and `merge` agree.
 //!
 //! | module | purpose |
@@ -19,32 +19,18 @@
 //! | `known` | files of known issues |
 //! | `waived` | lists what did not affect the verdict |
 
-mod associations;
-mod checks;
+pub mod associations;
+pub mod checks;
 mod entry;
-mod evidence;
-mod groups;
-mod identity;
-mod known;
-mod measures;
-mod node_logs;
-pub(crate) mod record;
+pub mod evidence;
+pub mod groups;
+pub(crate) mod identity;
+pub mod known;
+pub mod measures;
+pub mod node_logs;
+pub mod record;
 mod related;
-mod simulation;
+pub mod simulation;
 #[cfg(test)]
 pub(crate) mod tests;
-mod waived;
-
-pub use associations::{Association, Factor, Share};
-pub(crate) use associations::{ComparedKind, associate};
-pub use checks::CheckReport;
-pub use evidence::{Evidence, Line};
-pub use groups::{Group, Run, group};
-pub use identity::Identity;
-pub use known::KnownIssues;
-pub use measures::{FaultCount, Measures};
-pub use node_logs::{LogWatch, Ordinary};
-pub use simulation::{Breach, Simulation};
-pub use waived::{FatalLine, Leftovers, WaivedFinding};
-
-pub use crate::judge::violation::Severity;
+pub mod waived;

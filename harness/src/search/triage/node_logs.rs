@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, HashSet};
 use std::fs;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use super::Identity;
+use super::identity::Identity;
 use crate::logs::severity;
 use crate::logs::templates::{Hash, hash_of_template, message, template};
-use crate::run::logs;
-use crate::run::run_dir::RunDir;
+use crate::run_files::logs;
+use crate::run_files::run_dir::RunDir;
 
 /// Number of templates that are kept of one log.
 const TEMPLATES_MAX: usize = 2_000;
@@ -54,7 +54,7 @@ impl Ordinary {
 
 /// Follows the logs of a run in progress, looking for the evidence of a finding.
 #[derive(Debug)]
-pub struct LogWatch<'a> {
+pub(crate) struct LogWatch<'a> {
     identity: &'a Identity,
     /// The length of each node's log when it was last read.
     lengths: BTreeMap<String, u64>,
@@ -62,7 +62,7 @@ pub struct LogWatch<'a> {
 
 impl<'a> LogWatch<'a> {
     /// Prepares to look for the log lines of `identity`.
-    pub fn new(identity: &'a Identity) -> Self {
+    pub(crate) fn new(identity: &'a Identity) -> Self {
         LogWatch { identity, lengths: BTreeMap::new() }
     }
 

@@ -1,9 +1,11 @@
 //! The record of one finished run: what it tested, and how it ended.
 
+use rashomon_checker::VerdictKind;
 use serde::{Deserialize, Serialize};
 
 use crate::judge::signature::Signature;
-use crate::results::{Results, VerdictKind};
+use crate::plan::store_name::as_given;
+use crate::results::Results;
 
 /// One cell of a campaign's test matrix: a combination of store, workload and fault kinds. Each
 /// cell is run with every seed.
@@ -31,16 +33,16 @@ impl Cell {
     /// Value of [`Cell::faults`] that marks a campaign as a hunt.
     pub(crate) const HUNT: &'static str = "hunt";
     /// Value of [`Cell::faults`] for a random walk in a simulated campaign.
-    #[doc(hidden)]
     pub const WALK: &'static str = "walk";
 
+    /// Returns whether a hunt chooses the cell's faults.
     pub fn is_hunt(&self) -> bool {
         self.faults == Cell::HUNT
     }
 
     /// Returns the store's name, followed by its planted bug if it has one.
     pub fn system(&self) -> String {
-        let store = crate::plan::as_given(&self.store);
+        let store = as_given(&self.store);
         match &self.bug {
             Some(bug) => format!("{store} with {bug}"),
             None => store.to_owned(),

@@ -159,8 +159,8 @@ impl<'a> Traits<'a> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::Line;
     use super::super::tests::{groups, simulated};
+    use crate::search::triage::evidence::Line;
 
     /// A number of runs, with their invariants and their other violations.
     type Runs<'a> = (usize, &'a [&'a str], &'a [&'a str]);

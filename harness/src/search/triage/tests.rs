@@ -5,15 +5,21 @@ mod messages;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 
-use rashomon_checker::verdict::{Finding, FindingKind};
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 
 use super::record::{Cell, Ending, Record};
 use super::*;
+use crate::judge::caveat::{Caveat, Trigger};
 use crate::judge::fault_kinds::{self, Kinds};
 use crate::judge::signature::Signature;
-use crate::judge::violation::{Violation, without_consequences};
-use crate::judge::{Caveat, Trigger};
-use crate::run::run_dir::RunDir;
+use crate::judge::violation::{Severity, Violation, without_consequences};
+use crate::run_files::run_dir::RunDir;
+use crate::search::triage::evidence::{Evidence, Line};
+use crate::search::triage::groups::{Group, Run, group};
+use crate::search::triage::known::KnownIssues;
+use crate::search::triage::node_logs::Ordinary;
+use crate::search::triage::simulation::{Breach, Simulation};
+use crate::search::triage::waived::Leftovers;
 
 /// One violation of each kind that a known issue must tell apart.
 const SYMPTOMS: [&str; 11] = [

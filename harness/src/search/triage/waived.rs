@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use rashomon_checker::internal::common::sort;
 use serde::{Deserialize, Serialize};
 
 use super::groups::Run;
@@ -121,10 +122,10 @@ impl Leftovers {
         }
         let limit = FEW_RUNS.max((RARE_SHARE * runs.len() as f64) as usize);
         let mut fatal_lines = Vec::from_iter(fatal.into_values().filter(|it| it.seen <= limit));
-        rashomon_checker::sort::by(&mut fatal_lines, |line| line.seen);
+        sort::by(&mut fatal_lines, |line| line.seen);
         fatal_lines.truncate(FATAL_LINES_MAX);
         let mut waived = Vec::from_iter(waived.into_values());
-        rashomon_checker::sort::by(&mut waived, |violation| !violation.is_known_issue);
+        sort::by(&mut waived, |violation| !violation.is_known_issue);
         Leftovers { waived, fatal_lines, unmatched_known_issues: known.unmatched(&matched) }
     }
 }

@@ -5,8 +5,8 @@ use std::sync::LazyLock;
 use regex::{Captures, Regex};
 use serde_json::{Map, Value};
 
-use super::PropertyKind;
 use super::output::shortened;
+use super::properties::PropertyKind;
 
 /// Maximum length of an assertion's message or location, in characters.
 const MAX_MESSAGE_LENGTH: usize = 300;
@@ -175,6 +175,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::workload::commands::properties::PropertyKind;
 
     fn assertion(line: &str) -> Assertion {
         match &*Message::parse_line(line) {

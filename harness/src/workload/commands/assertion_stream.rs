@@ -1,8 +1,9 @@
 //! Reads the messages that one start of a node or command writes.
 
-use rashomon_nemesis::{ChangeNotifier, Outbox, Tail};
+use rashomon_nemesis::internal::os::exchange::Outbox;
+use rashomon_nemesis::internal::os::exchange::tail::{ChangeNotifier, Tail};
 
-use super::Message;
+use super::assertion::Message;
 use super::output::shortened;
 
 /// Maximum length of a line, in bytes.

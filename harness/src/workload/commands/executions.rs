@@ -6,16 +6,16 @@ use std::path::PathBuf;
 use std::time::Instant;
 use std::{fs, io};
 
-use rashomon_checker::verdict::{Finding, FindingKind};
+use rashomon_checker::internal::common::sort;
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 use serde::{Deserialize, Serialize};
 
 use super::output::{Output, shortened};
 use super::test_output::{FAILED_TEST, lines_by_test};
-use super::test_results::TestFailure;
-use super::{FailedTest, TestResults};
-use crate::run::nanoseconds;
-use crate::run::run_dir::RunDir;
-use crate::system::redaction::redact;
+use super::test_results::{FailedTest, TestFailure, TestResults};
+use crate::run::machine::nanoseconds;
+use crate::run_files::redaction::redact;
+use crate::run_files::run_dir::RunDir;
 
 /// Number of executions that are kept of the start of a run, and again of its end.
 const KEPT_AT_EACH_END: usize = 5_000;
@@ -34,12 +34,15 @@ const MAX_LINE_LENGTH: usize = 500;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ExecutionOutcome {
+    /// The command succeeded.
     Passed,
+    /// The command, or one of its tests or assertions, failed.
     Failed,
     /// The execution failed in a way that a fault excuses.
     Unavailable,
     /// A fault or a limit ended the execution.
     Killed,
+    /// Every test of the command was skipped.
     AllSkipped,
 }
 
@@ -48,13 +51,16 @@ pub enum ExecutionOutcome {
 pub struct Execution {
     /// The number of the execution in the run, from 1.
     pub number: u64,
+    /// The command's name.
     pub command: String,
     /// The node that the command ran in, if it did not run beside the clients.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
     /// The start in nanoseconds since time zero of the history. It is negative before the workload.
     pub start_ns: i64,
+    /// The time at which the execution ended, on the same clock as `start_ns`.
     pub end_ns: i64,
+    /// How it ended.
     pub outcome: ExecutionOutcome,
     /// The tests, if the runner reported them. Only the first failed ones are listed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -75,6 +81,7 @@ pub struct Execution {
 pub struct ExecutionViolation {
     /// The name of the finding.
     pub name: String,
+    /// The name of the failed test, if the command reports its tests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub test: Option<String>,
     /// The lines of the execution's output that are about no other failure.
@@ -92,6 +99,7 @@ fn is_zero(count: &usize) -> bool {
 pub struct Executions {
     /// Number of executions in the middle of the run that were not kept.
     pub omitted: usize,
+    /// The executions that are kept.
     pub executions: Vec<Execution>,
 }
 
@@ -110,7 +118,7 @@ impl Executions {
     }
 
     /// Returns the violation whose finding is called `name`, and the execution that first showed it.
-    pub fn violation(&self, name: &str) -> Option<(&Execution, &ExecutionViolation)> {
+    pub(crate) fn violation(&self, name: &str) -> Option<(&Execution, &ExecutionViolation)> {
         self.executions.iter().find_map(|execution| {
             let mut violations = execution.violations.iter();
             Some((execution, violations.find(|violation| violation.name == name)?))
@@ -233,7 +241,7 @@ impl ExecutionLog {
         if executions.is_empty() {
             return Ok(());
         }
-        rashomon_checker::sort::by(&mut executions, |execution| execution.number);
+        sort::by(&mut executions, |execution| execution.number);
         for execution in &mut executions {
             execution.start_ns -= origin_ns;
             execution.end_ns -= origin_ns;
@@ -259,7 +267,10 @@ fn last_lines(lines: &[&str], bytes: usize) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
+    use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
+
     use super::*;
+    use crate::run_files::run_dir::RunDir;
 
     #[test]
     fn a_long_run_keeps_its_start_its_end_and_its_violations() {

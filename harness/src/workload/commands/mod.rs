@@ -15,36 +15,32 @@
 //!
 //! `live_run` starts the commands.
 
-mod assertion;
+pub(crate) mod assertion;
 pub(crate) mod assertion_stream;
-pub(crate) mod executions;
+pub mod executions;
 pub(crate) mod operations;
-pub(crate) mod outages;
+pub mod outages;
 pub(crate) mod output;
-mod properties;
+pub mod properties;
 pub(crate) mod schedule;
-mod template;
+pub mod template;
 pub(crate) mod test_output;
-pub(crate) mod test_results;
+pub mod test_results;
 
 use std::collections::BTreeSet;
 use std::fmt;
 use std::path::{Component, Path, PathBuf};
 use std::time::Duration;
 
-pub(crate) use assertion::{Assertion, Message};
-pub use executions::{Execution, ExecutionOutcome, ExecutionViolation, Executions};
-pub use outages::Outages;
-pub use properties::{Failure, Properties, Property, PropertyKind, PropertyStatus};
-pub use rashomon_checker::verdict::SELF_CHECKED;
-pub use template::{CommandKind, TestCommand, find_template, has_commands, read_template};
-pub use template::{EntryKind, TemplateEntries};
-pub(crate) use template::{misspelt_checker, skipped_files_warning};
-pub use test_results::{FailedTest, TestResults};
+use rashomon_checker::internal::verdict::check::self_checked::SELF_CHECKED;
+use rashomon_checker::verdict::subject::Subject;
 
-use crate::run::inputs::{Inputs, MAX_FILES, files_below, has_source_extension};
-use crate::subject::Subject;
-use crate::workload::{Custom, WorkloadName};
+use crate::run_files::inputs::Inputs;
+use crate::run_files::inputs::project::has_source_extension;
+use crate::run_files::inputs::saving::{MAX_FILES, files_below};
+use crate::workload::custom::Custom;
+use crate::workload::name::WorkloadName;
+use template::{TestCommand, read_template};
 
 /// The name of the workload that the command line or a store file's `commands` gives.
 pub const WORKLOAD: &str = "commands";
@@ -112,7 +108,7 @@ impl Commands {
 
     /// Returns the default number of commands that run at a time. An ordinary test suite does not
     /// expect a second instance of itself.
-    pub fn default_concurrency(&self) -> u16 {
+    pub(crate) fn default_concurrency(&self) -> u16 {
         if matches!(self, Commands::Repeated(_)) { 1 } else { 4 }
     }
 
@@ -120,7 +116,7 @@ impl Commands {
     ///
     /// # Errors
     /// Fails if the directory is not a test template.
-    pub fn list(&self) -> Result<Vec<TestCommand>, String> {
+    pub(crate) fn list(&self) -> Result<Vec<TestCommand>, String> {
         match self {
             Commands::Repeated(text) if text.trim().is_empty() => {
                 Err("the command is empty; give one, as in `-- pytest -x`".into())
@@ -191,7 +187,10 @@ impl fmt::Display for Commands {
 
 #[cfg(test)]
 mod tests {
+    use rashomon_checker::internal::verdict::check::self_checked::SELF_CHECKED;
+
     use super::*;
+    use crate::workload::name::WorkloadName;
 
     #[test]
     fn a_workload_keeps_its_declared_outages_in_text_and_in_a_plan() {

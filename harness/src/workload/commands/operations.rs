@@ -7,8 +7,11 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
-use rashomon_checker::history::{Event, EventType, History, Process, read_timed_events};
-use rashomon_nemesis::Outbox;
+use rashomon_checker::History;
+use rashomon_checker::internal::common::sort;
+use rashomon_checker::internal::history::event::{Event, EventType, Process};
+use rashomon_checker::internal::history::read::read_timed_events;
+use rashomon_nemesis::internal::os::exchange::Outbox;
 
 /// Maximum total size of the files of one run, in bytes.
 const MAX_TOTAL_BYTES: u64 = 256 << 20;
@@ -146,7 +149,7 @@ impl CommandOperations {
         if let Some(problem) = self.problem.or(unflushed.map(|(name, _)| lost_operations(name))) {
             return Err(problem);
         }
-        rashomon_checker::sort::by(&mut self.lifetimes, |lifetime| lifetime.0.start);
+        sort::by(&mut self.lifetimes, |lifetime| lifetime.0.start);
         let mut latest: Option<&(Range<i128>, Option<String>)> = None;
         for next in &self.lifetimes {
             let overlapped = latest.filter(|it| it.0.end > next.0.start);
@@ -159,9 +162,7 @@ impl CommandOperations {
             latest = overlapped.filter(|it| it.0.end > next.0.end).or(Some(next));
         }
         // At equal times, operations overlap.
-        rashomon_checker::sort::by(&mut self.events, |(time, event)| {
-            (*time, event.kind != EventType::Invoke)
-        });
+        sort::by(&mut self.events, |(time, event)| (*time, event.kind != EventType::Invoke));
         let relative = |time: i128| u64::try_from(time - origin).unwrap_or(0);
         let events = self.events.into_iter();
         Ok(events.map(|(time, event)| Event { time: Some(relative(time)), ..event }).collect())
@@ -208,8 +209,9 @@ fn spread(count: usize, lifetime: &Range<i128>) -> Vec<i128> {
 
 #[cfg(test)]
 mod tests {
-    use rashomon_checker::Spec;
-    use rashomon_checker::verdict::VerdictKind;
+    use rashomon_checker::internal::history::event::Event;
+    use rashomon_checker::internal::verdict::input::detect::ModelChoice;
+    use rashomon_checker::{History, Spec, VerdictKind};
 
     use super::*;
 
@@ -232,8 +234,7 @@ mod tests {
         }
         let events = (0..).zip(operations.finish(START)?).map(|(index, it)| Event { index, ..it });
         let history = History::from_events(&Vec::from_iter(events)).unwrap();
-        let spec = Spec::new()
-            .model("register(0)".parse::<rashomon_checker::verdict::ModelChoice>().unwrap());
+        let spec = Spec::new().model("register(0)".parse::<ModelChoice>().unwrap());
         Ok(spec.check(history).unwrap().verdict())
     }
 

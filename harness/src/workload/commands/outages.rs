@@ -4,7 +4,9 @@ use std::sync::LazyLock;
 
 use regex::Regex;
 
-use super::test_results::{EarlierMessage, TestFailure, UsualMessages, compared_values};
+use super::test_results::TestFailure;
+use super::test_results::earlier::{EarlierMessage, UsualMessages};
+use super::test_results::message::compared_values;
 
 /// The option of a workload that holds one declaration.
 const OPTION: &str = "unavailable=";

@@ -2,10 +2,10 @@
 
 use std::sync::LazyLock;
 
-use rashomon_checker::text::{printable, truncate_after};
+use rashomon_checker::internal::common::text::{printable, truncate_after};
 use regex::Regex;
 
-use crate::system::redaction::redact;
+use crate::run_files::redaction::redact;
 
 /// Maximum number of bytes that one execution of a command may print.
 pub(crate) const MAX_OUTPUT_BYTES: u64 = 32 << 20;

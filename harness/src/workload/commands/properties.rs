@@ -5,11 +5,13 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::{fmt, fs, io};
 
+use rashomon_checker::internal::common::sort;
 use serde::{Deserialize, Serialize};
 
-use super::{FAILED_ASSERTION, FAILED_COMMAND, TestResults};
-use crate::results::FunctionSummary;
-use crate::run::run_dir::RunDir;
+use super::test_results::TestResults;
+use super::{FAILED_ASSERTION, FAILED_COMMAND};
+use crate::results::statistics::FunctionSummary;
+use crate::run_files::run_dir::RunDir;
 use crate::text::figures::{count, many};
 
 /// Maximum number of properties in one run.
@@ -86,6 +88,7 @@ impl fmt::Display for PropertyStatus {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Property {
+    /// What the property requires.
     pub kind: PropertyKind,
     /// The assertion's message, or the command's name.
     pub name: String,
@@ -163,6 +166,7 @@ pub struct Failure {
 }
 
 impl Property {
+    /// Returns whether the property held, failed or was never reached.
     pub fn status(&self) -> PropertyStatus {
         match (self.kind, self.passed, self.failed) {
             (kind, _, 1..) if !kind.is_goal() => PropertyStatus::Failed,
@@ -238,6 +242,7 @@ impl Properties {
         fs::write(Self::path(run), serde_json::to_vec_pretty(&self.sorted())?)
     }
 
+    /// Returns whether the run has no property.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -245,9 +250,7 @@ impl Properties {
     /// Returns the properties, with the worst status first.
     pub fn sorted(&self) -> Vec<&Property> {
         let mut properties = Vec::from_iter(self.0.values());
-        rashomon_checker::sort::by(&mut properties, |it| {
-            (it.status(), it.failure.as_ref().map(|it| it.time_ns))
-        });
+        sort::by(&mut properties, |it| (it.status(), it.failure.as_ref().map(|it| it.time_ns)));
         properties
     }
 

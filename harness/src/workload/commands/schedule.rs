@@ -3,7 +3,7 @@
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 
-use super::{CommandKind, TestCommand};
+use super::template::{CommandKind, TestCommand};
 
 /// Chooses commands at random, by the rules of their [kinds](CommandKind).
 #[derive(Debug)]
@@ -63,8 +63,8 @@ impl CommandSchedule {
 mod tests {
     use rand::{RngExt, SeedableRng};
 
-    use super::CommandKind::*;
     use super::*;
+    use crate::workload::commands::template::CommandKind::*;
 
     #[test]
     fn every_set_of_kinds_runs_by_its_rules_and_none_is_starved() {

@@ -7,12 +7,13 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use rashomon_checker::verdict::{Finding, FindingKind};
+use rashomon_checker::internal::common::text;
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 use rashomon_nemesis::Node;
 
 use super::Commands;
 use super::output::shortened;
-use crate::workload::WorkloadName;
+use crate::workload::name::WorkloadName;
 
 /// Maximum length of a command's name, in characters.
 const MAX_NAME_LENGTH: usize = 80;
@@ -68,9 +69,11 @@ impl CommandKind {
 pub struct TestCommand {
     /// The file's name, or the beginning of a shell command.
     pub name: String,
+    /// When the command runs, and what its result means.
     pub kind: CommandKind,
     /// The executable, as the command's node sees it.
     pub program: PathBuf,
+    /// The program's arguments.
     pub args: Vec<String>,
     /// The directory on this machine that holds the executable.
     pub template: PathBuf,
@@ -174,11 +177,14 @@ fn describe_skipped(skipped: &[SkippedEntry]) -> Option<String> {
 /// What an entry of a template is, after links have been followed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum EntryKind {
+    /// A file that can be run.
     Executable,
     /// A file that cannot be executed, with the way to change that.
     Plain {
+        /// How to make the file executable.
         remedy: String,
     },
+    /// A directory.
     Directory,
     /// A link whose target does not exist, at least before the start.
     Dangling,
@@ -192,7 +198,7 @@ impl EntryKind {
             Ok(metadata) if metadata.is_dir() => EntryKind::Directory,
             Ok(metadata) if metadata.permissions().mode() & 0o111 != 0 => EntryKind::Executable,
             Ok(_) => {
-                let path = crate::text::shell::quote(path.display());
+                let path = text::quote(path.display());
                 EntryKind::Plain { remedy: format!("run `chmod +x {path}`") }
             }
         }
@@ -202,6 +208,7 @@ impl EntryKind {
 /// The entries of one template, on this machine or in a container.
 #[derive(Debug, Default)]
 pub struct TemplateEntries {
+    /// The entries that are commands.
     pub commands: Vec<TestCommand>,
     skipped: Vec<SkippedEntry>,
 }
@@ -309,7 +316,7 @@ pub(crate) fn misspelt_checker(commands: &[TestCommand]) -> Option<Finding> {
 }
 
 /// Returns whether `directory` has an entry with the prefix of a command.
-pub fn has_commands(directory: &Path) -> bool {
+fn has_commands(directory: &Path) -> bool {
     let mut entries = fs::read_dir(directory).into_iter().flatten().flatten();
     entries.any(|it| CommandKind::of(&it.file_name().to_string_lossy()).is_some())
 }

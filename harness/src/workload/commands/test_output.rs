@@ -8,7 +8,7 @@ use std::sync::LazyLock;
 
 use regex::Regex;
 
-use super::FailedTest;
+use super::test_results::FailedTest;
 
 pub(crate) const FAILED_TEST: &str = "failed test: ";
 
@@ -91,6 +91,7 @@ fn is_word_character(character: char) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::workload::commands::test_results::FailedTest;
 
     /// Each line of a case starts with the index of the test that it belongs to, or with `-`.
     #[test]

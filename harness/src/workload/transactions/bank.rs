@@ -9,7 +9,8 @@ use rand::seq::index;
 use rand_chacha::ChaCha8Rng;
 use rashomon_checker::history::Value;
 
-use crate::operation::{Operation, transfer};
+use crate::operation::Operation;
+use crate::operation::functions::transfer;
 use crate::workload::{Generator, Reads, Workload, nil};
 
 /// The `bank` workload.

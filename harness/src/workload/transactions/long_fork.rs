@@ -10,7 +10,8 @@ use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
 use rashomon_checker::history::Value;
 
-use crate::operation::{Operation, Step};
+use crate::operation::Operation;
+use crate::operation::transaction::Step;
 use crate::workload::{Generator, Reads, Workload, nil};
 
 /// The `long-fork` workload.

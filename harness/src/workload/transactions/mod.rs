@@ -1,6 +1,5 @@
 //! Workloads of transactions over several keys.
 
-#[doc(hidden)]
 pub mod bank;
 pub(crate) mod list_append;
 pub(crate) mod long_fork;

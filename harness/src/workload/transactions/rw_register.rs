@@ -6,7 +6,8 @@
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
-use crate::operation::{Operation, Step};
+use crate::operation::Operation;
+use crate::operation::transaction::Step;
 use crate::workload::keys::Keys;
 use crate::workload::{Generator, Reads, Workload, nil};
 

@@ -9,7 +9,8 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use rashomon_checker::history::Value;
 
-use crate::operation::{Operation, Step};
+use crate::operation::Operation;
+use crate::operation::transaction::Step;
 use crate::workload::{Generator, Reads, Workload, nil};
 
 /// The `write-skew` workload.

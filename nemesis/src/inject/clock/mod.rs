@@ -4,8 +4,8 @@
 //! Linux maps a small library, the vDSO (vdso(7)), into every process. C, Go, Java, Python and Rust
 //! use it to read clocks without a system call. Its pages are private, so a patch written through
 //! `/proc/PID/mem` (the way a debugger sets a breakpoint) is visible only to that process and to
-//! children that it forks later. This module redirects three vDSO functions to [a small piece of
-//! machine code](clock_code) placed in the unused end of the last page.
+//! children that it forks later. This module redirects three vDSO functions to a small piece of
+//! machine code placed in the unused end of the last page.
 //!
 //! As with Jepsen's clock nemesis, only the wall clock changes (`CLOCK_REALTIME`, its coarse
 //! variant, `gettimeofday` and `time`). Monotonic clocks, system calls that bypass the vDSO, and
@@ -34,7 +34,6 @@ use vdso::{MappedVdso, VdsoImage};
 
 /// An error from reading or changing the clock of a process.
 #[derive(Debug, thiserror::Error)]
-#[doc(hidden)]
 pub enum ClockError {
     /// The process has exited.
     #[error("process {pid} has exited")]
@@ -135,7 +134,6 @@ impl ClockSkews {
 /// The wall clock of another process. Changes to the clock remain after this value is dropped,
 /// until [`ProcessClock::reset`] is called or the process exits.
 #[derive(Debug)]
-#[doc(hidden)]
 pub struct ProcessClock {
     pid: u32,
     /// A `/proc` handle, which stays tied to this process even if its id is reused.
@@ -166,7 +164,6 @@ impl ProcessClock {
     }
 
     /// Returns whether this machine lets a process change the clock of its child.
-    #[doc(hidden)]
     pub fn is_supported() -> bool {
         static IS_SUPPORTED: LazyLock<bool> = LazyLock::new(|| {
             Command::new("cat").stdin(Stdio::piped()).spawn().is_ok_and(|mut child| {
@@ -183,11 +180,6 @@ impl ProcessClock {
     /// call.
     pub(crate) fn set_paused(&mut self, is_paused: bool) {
         self.is_paused = is_paused;
-    }
-
-    /// Returns the process id.
-    pub fn pid(&self) -> u32 {
-        self.pid
     }
 
     /// Moves the clock by `by_ns` nanoseconds (backwards if negative). Its rate is unchanged.
@@ -216,7 +208,6 @@ impl ProcessClock {
     ///
     /// The kernel's timers keep their speed. A Go program sleeps for relative times, and fires all
     /// due timers whenever it wakes. A program that sleeps until an absolute time would oversleep.
-    #[doc(hidden)]
     pub fn speed_up_timers(&mut self, factor: u16) -> Result<(), ClockError> {
         // A thread that has read the real time but not yet the skew would extend the new rate to a
         // time before `base`, and see the clock go back. So none may stop in the injected code.

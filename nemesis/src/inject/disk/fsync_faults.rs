@@ -8,7 +8,8 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::DiskError;
-use crate::os::journal::{CleanupJournal, Identity, JournalEntry, Resource};
+use crate::os::journal::identity::Identity;
+use crate::os::journal::{CleanupJournal, JournalEntry, Resource};
 use crate::os::tool::{STRACE, ToolError};
 
 /// Timeout for attaching to or detaching from a process.
@@ -17,7 +18,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// A fault of `fsync` and `fdatasync`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 pub enum FsyncFault {
     /// Each call is delayed by this duration.
     Late(Duration),
@@ -41,7 +41,6 @@ impl FsyncFault {
 
 /// An active `fsync` fault in a running process. Dropping it heals the fault.
 #[derive(Debug)]
-#[doc(hidden)]
 pub struct FsyncInjector {
     pid: u32,
     tracer: Child,

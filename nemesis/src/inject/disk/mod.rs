@@ -2,13 +2,13 @@
 //! read-only, which needs root. `fsync` can be delayed, fail or do nothing, which needs permission
 //! to trace the process.
 //!
-//! A [`Volume`] is a separate ext4 file system in an image file, so nothing else on the machine is
+//! A [`Volume`](volume::Volume) is a separate ext4 file system in an image file, so nothing else on the machine is
 //! affected. The faults follow Pillai et al., "All File Systems Are Not Created Equal" (OSDI 2014),
 //! and Rebello et al., "Can Applications Recover from fsync Failures?" (ATC 2020).
-//! [`FsyncInjector`] uses `strace` to tamper with system calls.
+//! [`FsyncInjector`](fsync_faults::FsyncInjector) uses `strace` to tamper with system calls.
 
-mod fsync_faults;
-mod volume;
+pub mod fsync_faults;
+pub mod volume;
 
 use std::io;
 use std::path::PathBuf;
@@ -16,13 +16,8 @@ use std::path::PathBuf;
 use crate::os::journal::JournalError;
 use crate::os::tool::{Tool, ToolError};
 
-pub use fsync_faults::{FsyncFault, FsyncInjector};
-pub use volume::Volume;
-pub(crate) use volume::{FILLER_FILE, release, thaw, with_free_space};
-
 /// An error from injecting or healing a disk fault.
 #[derive(Debug, thiserror::Error)]
-#[doc(hidden)]
 pub enum DiskError {
     /// The operation needs root.
     #[error("{what} needs root")]

@@ -28,7 +28,6 @@ pub(crate) const FILLER_FILE: &str = ".rashomon-ballast";
 /// Creating a volume needs root and the tools `mkfs.ext4`, `mount` and `losetup`. Freezing it needs
 /// `fsfreeze`.
 #[derive(Debug)]
-#[doc(hidden)]
 pub struct Volume {
     at: PathBuf,
     image: PathBuf,
@@ -90,7 +89,7 @@ impl Volume {
     ///
     /// # Errors
     /// Fails if the mount point cannot be opened or `syncfs` fails.
-    pub fn sync(&self) -> Result<(), DiskError> {
+    pub(crate) fn sync(&self) -> Result<(), DiskError> {
         let failed = |source| DiskError::Io { path: self.at.clone(), source };
         let directory = File::open(&self.at).map_err(failed)?;
         rustix::fs::syncfs(&directory).map_err(|error| failed(error.into()))

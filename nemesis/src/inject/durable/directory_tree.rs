@@ -10,7 +10,9 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use super::error_with_path;
 use super::tracked_files::{FileId, TrackedFiles, copy_attributes, open, proc_fd_path};
-use crate::inject::hosts::container_files::{copy_opacity, create_whiteout, is_whiteout};
+use crate::inject::hosts::confinement::container_files::{
+    copy_opacity, create_whiteout, is_whiteout,
+};
 
 /// Maximum number of times to rescan a directory tree that keeps changing.
 const MAX_PASSES: usize = 6;

@@ -6,7 +6,7 @@ use std::path::Path;
 use super::DurableCopy;
 use super::directory_tree::Entry;
 use super::durable_file::DurableFile;
-use crate::inject::hosts::container_files::FileRole;
+use crate::inject::hosts::confinement::container_files::FileRole;
 
 impl DurableCopy {
     /// Makes all observed changes durable. Unlike [`Self::on_sync_all`], this does not reread

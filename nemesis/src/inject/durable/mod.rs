@@ -47,7 +47,7 @@ use std::{fs, io};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use crate::inject::hosts::container_files::{ContainerFiles, FileRole};
+use crate::inject::hosts::confinement::container_files::{ContainerFiles, FileRole};
 use directory_tree::{DirectoryTree, Entry, TreeListing};
 use durable_file::DurableFile;
 use tracked_files::{FileId, TrackedFiles};

@@ -11,6 +11,7 @@ use rustix::fs::{Mode, OFlags};
 
 use super::DurableCopy;
 use super::tracked_files::{FileId, proc_fd_path};
+use crate::inject::durable::durable_file::DurableFile;
 
 fn open_path(path: &Path) -> Option<File> {
     let flags = OFlags::PATH | OFlags::CLOEXEC;
@@ -70,7 +71,7 @@ impl DurableCopy {
         self.commit_journal();
         // A file with a name cannot be identified, so treat every file as synced.
         if file.metadata().is_ok_and(|metadata| metadata.is_file() && metadata.nlink() > 0) {
-            self.files.iter_mut().for_each(super::DurableFile::sync);
+            self.files.iter_mut().for_each(DurableFile::sync);
         }
     }
 }

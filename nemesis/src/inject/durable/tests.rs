@@ -4,6 +4,7 @@ use std::os::unix::fs::{FileExt, MetadataExt, PermissionsExt, symlink};
 use std::path::PathBuf;
 
 use super::*;
+use crate::inject::hosts::confinement::container_files::ContainerFiles;
 
 /// A directory and its durable copy. Each file operation is also recorded in the copy, as the
 /// ptrace supervisor does for a real node.
@@ -427,7 +428,7 @@ fn files_renamed_during_syncs_survive_a_power_loss() {
 
 #[test]
 fn a_power_loss_restores_the_marks_of_an_overlay_and_keeps_what_it_copied() {
-    use crate::inject::hosts::container_files::{create_whiteout, is_whiteout};
+    use crate::inject::hosts::confinement::container_files::{create_whiteout, is_whiteout};
     const OPAQUE: &str = "user.overlay.opaque";
     let parent = tempfile::tempdir().unwrap();
     let data = parent.path().canonicalize().unwrap();

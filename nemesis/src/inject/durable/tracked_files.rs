@@ -10,11 +10,10 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{Mode, OFlags};
 
-use crate::os::shortage::raise_open_file_limit;
-
 use super::durable_file::DurableFile;
 use super::memory_budget::MemoryBudget;
-use crate::inject::hosts::container_files::keep_access_time;
+use crate::inject::hosts::confinement::container_files::keep_access_time;
+use crate::os::shortage::raise_open_file_limit;
 
 /// Identifies a file or directory by device and inode. The model keeps the file open, so that the
 /// inode is not reused.

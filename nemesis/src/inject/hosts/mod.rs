@@ -6,21 +6,21 @@
 //! queue delays them, a token bucket limits their rate, or a TCP reset rejects them. Each directed
 //! link has its own faults and counters.
 //!
-//! Where namespaces are forbidden, a run takes place in a [`sandbox_without_namespaces`]. Its hosts
+//! Where namespaces are forbidden, a run takes place in a [`sandbox_without_namespaces`](loopback::sandbox::sandbox_without_namespaces). Its hosts
 //! are loopback addresses, and proxies inject the link faults.
 //!
 //! Jepsen does the same to whole machines with iptables and tc. docs/databases.md describes what an
 //! unprivileged user can do inside a `sandbox`. Root needs no sandbox, and can call [`remove`] to
 //! clean up after a killed harness.
 
-mod command_host;
-mod confinement;
-mod loopback;
+pub mod command_host;
+pub mod confinement;
+pub mod loopback;
 mod network;
 mod nftables;
-mod sandbox;
+pub mod sandbox;
 mod switch;
-mod written_files;
+pub mod written_files;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -30,7 +30,8 @@ use std::sync::Arc;
 
 use serde::Serialize;
 
-use crate::inject::disk::{DiskError, Volume};
+use crate::inject::disk::DiskError;
+use crate::inject::disk::volume::Volume;
 use crate::inject::injector::InjectError;
 use crate::inject::link::LinkImpact;
 use crate::inject::supervisor::Supervisor;
@@ -43,30 +44,13 @@ use crate::os::journal::{CleanupJournal, JournalError};
 use crate::os::open_sockets;
 use crate::os::process::{Launch, NodeProcess};
 use crate::os::process_set::ProcessSet;
-use confinement::KeptOverlays;
+use crate::os::tool::IP;
+use confinement::root_overlay::KeptOverlays;
+use confinement::{ConfinedHost, Confinement};
 use loopback::Loopback;
-use network::external_tool::IP;
+use loopback::sandbox::has_namespaces;
 use network::{Network, fixed_addresses};
 use switch::Switch;
-
-pub use command_host::{CommandHost, DataCounters, PublishedPort};
-pub use confinement::Confinement;
-pub use confinement::{
-    CommandDirectories, Container, ContainerFiles, DataUse, Mount, MountAttributes, MountContents,
-    MountedCopy, ProcessSettings, Project, USER_SWITCH_LOOP, User, has_user_ids,
-    process_namespace_error, resolve_in_root, resolve_links,
-};
-pub(crate) use confinement::{ConfinedHost, Watcher, container_files};
-pub(crate) use loopback::LoopbackHost;
-#[doc(hidden)]
-pub use loopback::{
-    Protection, SandboxGuard, files_directory, has_namespaces, sandbox_without_namespaces,
-};
-pub use sandbox::host_names::publish_names;
-pub use sandbox::{privileged_sandbox, sandbox, sandbox_with_user_ids};
-pub use written_files::WrittenFiles;
-
-pub use crate::os::seccomp::seccomp_listener_error;
 
 /// The pseudo-node that stands for the clients and the test harness, which run outside the nodes'
 /// network namespaces. Schedules cannot name it.
@@ -234,7 +218,7 @@ impl Hosts {
     }
 
     /// Creates a network namespace for each node and records them in `journal`, so that
-    /// [`heal`](crate::heal) can remove them if this process is killed.
+    /// [`heal`](crate::os::journal::heal::heal) can remove them if this process is killed.
     ///
     /// # Errors
     /// Fails like [`Hosts::open`], or if the journal cannot be written.
@@ -312,7 +296,7 @@ impl Hosts {
     ///
     /// # Errors
     /// Fails if the processes cannot be killed or the data cannot be discarded.
-    pub fn cut_power(&mut self, node: Node) -> Result<bool, HostsError> {
+    pub(crate) fn cut_power(&mut self, node: Node) -> Result<bool, HostsError> {
         if let Some(supervisor) = self.supervisors.get(&node).filter(|it| it.can_lose_power()) {
             kill_all(&self.processes(node)?, &node.to_string())?;
             let failed = |error: std::io::Error| {
@@ -337,7 +321,7 @@ impl Hosts {
     ///
     /// # Errors
     /// Fails if the disk cannot be remounted.
-    pub fn restore_power(&mut self, node: Node) -> Result<(), HostsError> {
+    pub(crate) fn restore_power(&mut self, node: Node) -> Result<(), HostsError> {
         if let Some(disk) = self.disks.get_mut(&node).filter(|disk| !disk.has_power) {
             disk.volume.restore_power()?;
             disk.has_power = true;
@@ -351,7 +335,7 @@ impl Hosts {
     ///
     /// # Errors
     /// Fails if the disk cannot be written.
-    pub fn fill_disk(&mut self, node: Node) -> Result<bool, HostsError> {
+    pub(crate) fn fill_disk(&mut self, node: Node) -> Result<bool, HostsError> {
         let Some(disk) = self.disks.get_mut(&node) else { return Ok(false) };
         disk.is_full = true;
         disk.volume.fill()?;
@@ -362,7 +346,7 @@ impl Hosts {
     ///
     /// # Errors
     /// Fails if the space cannot be freed.
-    pub fn clear_disks(&mut self) -> Result<(), HostsError> {
+    pub(crate) fn clear_disks(&mut self) -> Result<(), HostsError> {
         self.disks.values_mut().try_for_each(|disk| {
             disk.is_full = false;
             disk.unfill_disk_if_healed()
@@ -416,8 +400,7 @@ impl Hosts {
     /// address. Call this before any node starts.
     ///
     /// # Errors
-    /// Fails outside a [`sandbox_without_namespaces`].
-    #[doc(hidden)]
+    /// Fails outside a [`sandbox_without_namespaces`](loopback::sandbox::sandbox_without_namespaces).
     pub fn share_localhost(&self) -> Result<(), HostsError> {
         let Wiring::Loopback(loopback) = &self.wiring else {
             let problem = "the nodes must run on loopback addresses, not in namespaces".to_owned();
@@ -428,7 +411,6 @@ impl Hosts {
     }
 
     /// Returns the process and the address of each TCP socket on which `node` listens.
-    #[doc(hidden)]
     pub fn listening_sockets(&self, node: Node) -> Vec<(u32, SocketAddr)> {
         let mut sockets = Vec::new();
         for pid in self.processes(node).iter().flat_map(ProcessSet::processes) {
@@ -450,7 +432,6 @@ impl Hosts {
     ///
     /// # Errors
     /// Says why the port is unavailable.
-    #[doc(hidden)]
     pub fn check_port(&self, node: Node, port: u16) -> Result<(), HostsError> {
         match &self.wiring {
             Wiring::Switch(_) => Ok(()),
@@ -460,7 +441,6 @@ impl Hosts {
 
     /// Returns the reason why a node could not use the network as it would use a real one, if there is
     /// one. The run then says nothing about the store.
-    #[doc(hidden)]
     pub fn failure(&self) -> Option<String> {
         match &self.wiring {
             Wiring::Switch(_) => None,
@@ -469,7 +449,6 @@ impl Hosts {
     }
 
     /// Returns a sentence for each way in which the network's faults have been inexact.
-    #[doc(hidden)]
     pub fn warnings(&self) -> Vec<String> {
         match &self.wiring {
             Wiring::Switch(_) => Vec::new(),
@@ -523,7 +502,6 @@ impl Hosts {
     }
 
     /// Makes the output of the processes that [`Hosts::start`] starts pass through `filter`.
-    #[doc(hidden)]
     pub fn filter_logs(&mut self, filter: LogFilter) {
         self.log_filter = Some(filter);
     }

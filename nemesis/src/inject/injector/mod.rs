@@ -4,9 +4,9 @@
 //! spawns a new process from the original command line.
 
 mod active_faults;
-mod outcome;
+pub mod outcome;
 mod shutdown;
-mod stop_interrupter;
+pub mod stop_interrupter;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -17,10 +17,6 @@ use std::time::{Duration, Instant};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-#[cfg(target_os = "linux")]
-use crate::inject::clock::ClockError;
-#[cfg(target_os = "linux")]
-use crate::inject::hosts::{Hosts, HostsError};
 use crate::inject::link::{LinkError, Links};
 use crate::inject::network::Network;
 use crate::language::action::Action;
@@ -32,14 +28,17 @@ use crate::os::guest::{Guest, GuestCommand};
 use crate::os::process::{NodeProcess, ProcessError};
 use crate::os::process_set::ProcessSet;
 use active_faults::{ActiveFaults, HealResult, inject_node_fault};
+use outcome::Outcome;
 use shutdown::stop_process;
+use stop_interrupter::StopInterrupter;
 
-pub use outcome::Outcome;
-pub use stop_interrupter::StopInterrupter;
+#[cfg(target_os = "linux")]
+use crate::inject::clock::ClockError;
+#[cfg(target_os = "linux")]
+use crate::inject::hosts::{Hosts, HostsError};
 
 /// An error from executing an action.
 #[derive(Debug, thiserror::Error)]
-#[doc(hidden)]
 pub enum InjectError {
     /// An error from the TCP proxy between two nodes.
     #[error(transparent)]
@@ -105,7 +104,6 @@ impl InjectError {
 /// Injects and heals faults in a cluster whose network and processes it owns. Dropping it kills
 /// every process and closes every port.
 #[derive(Debug)]
-#[doc(hidden)]
 pub struct Injector<W = Links> {
     network: W,
     processes: BTreeMap<Node, NodeProcess>,
@@ -152,7 +150,6 @@ impl Injector<Hosts> {
     }
 
     /// Speeds up the timers of a node that has just joined, also after each of its restarts.
-    #[doc(hidden)]
     pub async fn speed_up_timers(&mut self, node: Node, factor: u16) -> Result<(), InjectError> {
         let process = self.processes.get_mut(&node).ok_or(InjectError::Unknown(node))?;
         let active = self.active_faults.entry(node).or_default();
@@ -283,7 +280,6 @@ impl<W: Network> Injector<W> {
     }
 
     /// Returns whether the node's data directory has a file that a disk fault could affect.
-    #[doc(hidden)]
     pub fn has_data_files(&self, node: Node) -> bool {
         let process = self.processes.get(&node);
         process
@@ -299,7 +295,6 @@ impl<W: Network> Injector<W> {
     ///
     /// # Errors
     /// Fails if the program cannot be run.
-    #[doc(hidden)]
     pub fn start_guest(&self, node: Node, command: &GuestCommand) -> io::Result<Option<Guest>> {
         self.processes.get(&node).map_or(Ok(None), |process| process.start_guest(command))
     }
@@ -398,7 +393,6 @@ impl<W: Network> Injector<W> {
     }
 
     /// Returns the exit status of the latest process of `node`, if it has exited.
-    #[doc(hidden)]
     pub fn exit_status(&mut self, node: Node) -> Option<ExitStatus> {
         self.processes.get_mut(&node)?.exited().ok()?
     }
@@ -410,7 +404,6 @@ impl<W: Network> Injector<W> {
     }
 
     /// Like [`Injector::stop`], but returns how each node's process has ended.
-    #[doc(hidden)]
     pub async fn stop_each(self, grace: Duration) -> Vec<(Node, Result<ExitStatus, InjectError>)> {
         let stops = self.processes.into_iter().map(|(node, mut process)| {
             tokio::spawn(async move {

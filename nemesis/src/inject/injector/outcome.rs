@@ -11,7 +11,6 @@ use crate::language::nodes::Node;
 
 /// The observed outcome of executing an action.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-#[doc(hidden)]
 pub struct Outcome {
     /// The action, or `None` if all faults were healed at once.
     pub action: Option<Action>,

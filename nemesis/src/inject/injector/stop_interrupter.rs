@@ -9,7 +9,6 @@ use crate::language::nodes::Node;
 /// A handle with which a stop that an [`Injector`](super::Injector) is applying can be cut short.
 /// Clones share their state.
 #[derive(Clone, Debug, Default)]
-#[doc(hidden)]
 pub struct StopInterrupter(watch::Sender<BTreeSet<Node>>);
 
 impl StopInterrupter {

@@ -56,7 +56,6 @@ pub(super) struct Impairments {
 
 /// Counters of the traffic that a link has forwarded, dropped and delayed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
-#[doc(hidden)]
 pub struct Counters {
     /// Number of connections that reached the receiver.
     pub connections: u64,

@@ -19,7 +19,6 @@ const LATENCY_MS: RangeInclusive<u64> = 0..=2;
 /// Delivers messages, unless a fault drops them. Each counts as one byte of traffic. A message
 /// has no size or connection, so `limit` and `half-open` have no effect.
 #[derive(Debug)]
-#[doc(hidden)]
 pub struct MessageLink {
     faults: FaultWatcher,
     rng: ChaCha8Rng,
@@ -99,7 +98,8 @@ impl MessageLink {
 mod tests {
     use super::*;
     use crate::inject::link::Links;
-    use crate::{LinkFault, Node};
+    use crate::language::fault::link_fault::LinkFault;
+    use crate::language::nodes::Node;
 
     #[tokio::test(start_paused = true)]
     async fn a_message_in_flight_survives_a_hold_but_not_a_cut() {

@@ -8,8 +8,8 @@
 //! one relay per ordered pair of nodes, and counters, because a partition that dropped no message
 //! has tested nothing.
 
-mod fault_state;
-mod messages;
+pub mod fault_state;
+pub mod messages;
 mod relay;
 
 use std::collections::BTreeMap;
@@ -20,18 +20,16 @@ use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
+use crate::language::action::Action;
 use crate::language::fault::link_fault::LinkFault;
 use crate::language::grudge::Grudge;
 use crate::language::nodes::Node;
-use fault_state::FaultControl;
+use fault_state::{Counters, FaultControl};
+use messages::MessageLink;
 use relay::Relay;
-
-pub use fault_state::Counters;
-pub use messages::MessageLink;
 
 /// An error from a link proxy.
 #[derive(Debug, thiserror::Error)]
-#[doc(hidden)]
 pub enum LinkError {
     /// The proxy cannot listen on 127.0.0.1.
     #[error(
@@ -57,7 +55,6 @@ pub enum LinkError {
 
 /// The traffic that a fault has dropped or delayed on one link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[doc(hidden)]
 pub struct LinkImpact {
     /// The link's sender.
     pub from: Node,
@@ -74,9 +71,8 @@ pub struct LinkImpact {
 
 impl LinkImpact {
     /// Returns whether `action` is a link fault that has affected any traffic, given all `impacts`.
-    #[doc(hidden)]
-    pub fn any_of(action: &crate::Action, impacts: &[LinkImpact]) -> bool {
-        let crate::Action::Link(_, grudge) = action else { return false };
+    pub fn any_of(action: &Action, impacts: &[LinkImpact]) -> bool {
+        let Action::Link(_, grudge) = action else { return false };
         impacts.iter().any(|impact| impact.took_effect() && grudge.contains(impact.from, impact.to))
     }
 
@@ -101,7 +97,6 @@ struct ProxiedLink {
 /// TCP proxies for all directed links between a set of nodes. Dropping this closes every port and
 /// connection.
 #[derive(Debug)]
-#[doc(hidden)]
 pub struct Links {
     links: BTreeMap<(Node, Node), ProxiedLink>,
     upstreams: BTreeMap<Node, watch::Sender<Option<SocketAddr>>>,

@@ -12,8 +12,8 @@ mod file_changes;
 mod own_signals;
 mod process_image;
 mod ptrace;
-mod refused_calls;
-mod sanitizers;
+pub mod refused_calls;
+pub(crate) mod sanitizers;
 mod seen_points;
 mod setup_writes;
 mod symbols;
@@ -36,23 +36,19 @@ use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::watch;
 
 use crate::inject::durable::DurableCopy;
-use crate::inject::hosts::ContainerFiles;
+use crate::inject::hosts::confinement::container_files::ContainerFiles;
 use crate::language::fault::crash_point::{CrashPoint, Hit, SeenPoint};
 use crate::language::nodes::Node;
-use crate::os::architecture;
 use crate::os::process::Launch;
-use crate::os::seccomp;
+use crate::os::{architecture, seccomp};
 use armed_points::ArmedPoints;
 use process_image::ProcessImage;
-use refused_calls::RefusedCalls;
+use refused_calls::{RefusedCall, RefusedCalls};
 use seen_points::SeenCrashPoints;
 use setup_writes::SetupWrites;
 use symbols::SymbolTable;
 use syscalls::{FileEffect, FileSyscall};
 use tracer::Tracer;
-
-pub use refused_calls::RefusedCall;
-pub(crate) use sanitizers::disable_leak_detection;
 
 /// Timeout for the tracer to observe that all killed processes have exited.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(20);
@@ -60,10 +56,9 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(20);
 const MAX_WRITTEN_PATHS: usize = 4_096;
 
 /// Traces one node with ptrace, across its restarts, for crash points and simulated power loss.
-/// Clones share their state. Give it to [`Hosts::supervise`](crate::hosts::Hosts::supervise) before
+/// Clones share their state. Give it to [`Hosts::supervise`](super::hosts::Hosts::supervise) before
 /// the node starts.
 #[derive(Clone, Debug)]
-#[doc(hidden)]
 pub struct Supervisor(Arc<Mutex<SupervisorState>>);
 
 #[derive(Debug)]
@@ -106,7 +101,6 @@ struct SupervisorState {
 /// The effect of a modelled power loss on a node's files.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-#[doc(hidden)]
 pub struct PowerLoss {
     /// A line for each file that lost unsynced changes.
     pub dropped: Vec<String>,
@@ -259,7 +253,6 @@ impl Supervisor {
 
     /// Tolerates as many refused calls in each start as `other` did in its first start. Call this
     /// for a joining node, whose work begins before it has started.
-    #[doc(hidden)]
     pub fn tolerate_refusals_like(&self, other: &Supervisor) {
         let count = other.state().refused_calls.tolerated();
         self.state().refused_calls.tolerate(count);
@@ -319,7 +312,6 @@ impl Supervisor {
 
     /// Returns the known functions, innermost first, in which the node received the signal that has
     /// ended it with `status`. A shell may have reported that signal as its exit code.
-    #[doc(hidden)]
     pub fn crash_stack(&self, status: std::process::ExitStatus) -> Option<Vec<String>> {
         use std::os::unix::process::ExitStatusExt;
         let (signal, stack) = self.state().last_crash.take()?;
@@ -328,7 +320,6 @@ impl Supervisor {
     }
 
     /// Returns the asynchronous I/O call that was last refused since the node started, if any.
-    #[doc(hidden)]
     pub fn refused_call(&self) -> Option<RefusedCall> {
         self.state().refused_calls.last(Instant::now())
     }

@@ -11,7 +11,6 @@ use std::time::{Duration, Instant};
 const ATTRIBUTION_PERIOD: Duration = Duration::from_secs(10);
 
 /// A system call that the supervisor made fail in a node's current processes.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RefusedCall {

@@ -13,11 +13,10 @@ use crate::language::syntax::{Cursor, ParseError, count_with_noun, quote_token, 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]
-#[doc(hidden)]
 pub enum CrashPoint {
     /// The start of a file system call: `calls fdatasync on wal/* in wal.Save`.
     Call {
-        /// One of [`CrashPoint::CALLS`], [`CrashPoint::FIRST_WRITE`], `sync` or [`CrashPoint::ANY_CALL`].
+        /// One of `CrashPoint::CALLS`, [`CrashPoint::FIRST_WRITE`], `sync` or [`CrashPoint::ANY_CALL`].
         call: String,
         /// A pattern for the file's path, relative to the node's data directory.
         files: String,
@@ -45,7 +44,7 @@ pub enum CrashPoint {
 impl CrashPoint {
     /// The supported file system calls. Each name includes its variants: `write` also matches
     /// `pwrite64` and `writev`.
-    pub const CALLS: [&'static str; 10] = [
+    const CALLS: [&'static str; 10] = [
         "create",
         "fallocate",
         "fdatasync",
@@ -66,7 +65,6 @@ impl CrashPoint {
     pub const ANY_CALL: &'static str = "any";
 
     /// Name of the pseudo-call that matches `fsync`, `fdatasync` and `msync`.
-    #[doc(hidden)]
     pub const ANY_SYNC: &'static str = "sync";
 
     /// Returns the point that is `calls` disk calls later than this one.
@@ -198,7 +196,6 @@ impl fmt::Display for CrashPoint {
 /// The error that a disk call can be made to return.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
-#[doc(hidden)]
 pub enum CallError {
     /// `EIO`.
     Io,
@@ -225,7 +222,6 @@ impl fmt::Display for CallError {
 
 /// A handle to a thread that is suspended at a crash point. Dropping the handle resumes the thread.
 #[non_exhaustive]
-#[doc(hidden)]
 pub struct Hit {
     /// The node that reached the crash point.
     pub node: Node,
@@ -266,7 +262,6 @@ impl fmt::Debug for Hit {
 /// run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
-#[doc(hidden)]
 pub struct SeenPoint {
     /// The crash point.
     pub point: CrashPoint,

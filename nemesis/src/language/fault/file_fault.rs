@@ -13,12 +13,11 @@ use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 
 #[cfg(target_os = "linux")]
-use crate::inject::hosts::container_files::{ContainerFiles, copy_overlay_mark};
+use crate::inject::hosts::confinement::container_files::{ContainerFiles, copy_overlay_mark};
 use crate::language::syntax::count_with_noun;
 
 /// A fault that modifies the data files of a stopped node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-#[doc(hidden)]
 pub enum FileFault {
     /// Flips one bit in a file.
     Flip,
@@ -93,11 +92,6 @@ impl FileFault {
         }
     }
 
-    /// Returns `true` if the fault corrupts files, after which a node may fail to start.
-    pub fn corrupts(self) -> bool {
-        matches!(self, FileFault::Flip | FileFault::Truncate)
-    }
-
     /// Describes the fault as applied to the nodes in `names`.
     pub(crate) fn sentence(self, names: &str) -> String {
         match self {
@@ -148,7 +142,7 @@ fn backup_directory(directory: &Path) -> PathBuf {
 /// Returns whether a node keeps any file under `directory`. An unreadable directory may have some.
 pub(crate) fn has_data_files(directory: &Path) -> bool {
     #[cfg(target_os = "linux")]
-    let is_data = |file: &PathBuf| !file.ends_with(crate::inject::disk::FILLER_FILE);
+    let is_data = |file: &PathBuf| !file.ends_with(crate::inject::disk::volume::FILLER_FILE);
     #[cfg(not(target_os = "linux"))]
     let is_data = |_: &PathBuf| true;
     list_files(directory).map_or(true, |files| select_data(directory, files).iter().any(is_data))

@@ -1,8 +1,8 @@
 //! Faults of the links between nodes.
 //!
 //! They are modelled on Jepsen's partitioner and on Toxiproxy's faults. A schedule selects the
-//! affected links with a [`Partition`](crate::Partition), which resolves to a set of directed
-//! links, a [`Grudge`](crate::Grudge).
+//! affected links with a [`Partition`](super::Partition), which resolves to a set of directed
+//! links, a [`Grudge`](crate::language::grudge::Grudge).
 
 use std::fmt;
 use std::time::Duration;
@@ -33,7 +33,6 @@ pub enum LinkFault {
 
 /// A non-zero rate in bytes per second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-#[doc(hidden)]
 pub struct Rate(pub(crate) u32);
 
 impl Rate {
@@ -43,7 +42,7 @@ impl Rate {
     }
 
     /// Returns the number of bytes per second.
-    pub fn get(self) -> u32 {
+    pub(crate) fn get(self) -> u32 {
         self.0
     }
 
@@ -53,7 +52,7 @@ impl Rate {
     }
 
     /// Returns the number of bytes transferred in `time`, but at least one.
-    pub fn bytes_within(self, time: Duration) -> usize {
+    pub(crate) fn bytes_within(self, time: Duration) -> usize {
         ((f64::from(self.0) * time.as_secs_f64()) as usize).max(1)
     }
 
@@ -102,13 +101,8 @@ impl LinkFault {
         LinkFault::KINDS.into_iter().find(|kind| kind.verb() == verb)
     }
 
-    /// Returns the fault's name in histories: the [original spelling](crate::verbs) of its verb.
-    pub fn name(self) -> &'static str {
-        crate::language::verbs::original(self.verb())
-    }
-
     /// Returns the fault's keyword in a schedule, such as `cut`.
-    pub fn verb(self) -> &'static str {
+    pub(crate) fn verb(self) -> &'static str {
         match self {
             LinkFault::Cut => "cut",
             LinkFault::Hold => "hold",

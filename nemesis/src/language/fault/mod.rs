@@ -6,10 +6,10 @@
 //! start, membership); `node_fault` has the faults of running nodes. The text syntax is specific to
 //! this crate.
 
-pub(crate) mod crash_point;
+pub mod crash_point;
 pub(crate) mod file_fault;
 pub(crate) mod link_fault;
-pub(crate) mod node_fault;
+pub mod node_fault;
 pub(crate) mod shutdown;
 
 use std::collections::BTreeSet;
@@ -31,7 +31,6 @@ use shutdown::Shutdown;
 
 /// Selects the links between two sets of nodes. The sets may contain roles such as `leader`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-#[doc(hidden)]
 pub struct Split {
     /// The senders.
     pub from: NodeSet,
@@ -43,12 +42,11 @@ pub struct Split {
 
 /// The links that a fault targets.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-#[doc(hidden)]
 pub enum Partition {
     /// All links that any of these splits selects, as in `leader | rest` or `n1 -> n2 and n3 | n4,
     /// n5`.
     Splits(Vec<Split>),
-    /// Every node can reach a different majority (see [`Grudge::ring`]).
+    /// Every node can reach a different majority (see `Grudge::ring`).
     Ring,
     /// Two halves that cannot reach each other, and one node that can reach both.
     Bridge,
@@ -85,7 +83,6 @@ pub enum Fault {
 /// Error returned when a fault names a node that is not in the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("unknown node {node}: the cluster has n1 to n{size}")]
-#[doc(hidden)]
 pub struct UnknownNode {
     /// The unknown node.
     pub node: Node,
@@ -181,7 +178,7 @@ impl Fault {
         Fault::Shutdown(Shutdown::Kill, nodes.into())
     }
 
-    /// Returns the fault's name in histories: the [original spelling](crate::verbs) of its verb.
+    /// Returns the fault's name in histories: the [original spelling](super::verbs) of its verb.
     pub fn name(&self) -> &'static str {
         crate::language::verbs::original(self.verb())
     }
@@ -240,7 +237,6 @@ impl Fault {
     }
 
     /// Like [`resolve`](Self::resolve), with the state that selectors such as `victim` need.
-    #[doc(hidden)]
     pub fn resolve_with(
         &self,
         cluster: &Cluster,
@@ -298,7 +294,7 @@ impl Fault {
     ///
     /// # Errors
     /// Returns the first unknown node.
-    pub fn check(&self, nodes: &BTreeSet<Node>) -> Result<(), UnknownNode> {
+    pub(crate) fn check(&self, nodes: &BTreeSet<Node>) -> Result<(), UnknownNode> {
         let sets = match self {
             Fault::Link(_, partition) => partition.node_sets(),
             Fault::Shutdown(_, set)
@@ -318,7 +314,6 @@ impl Fault {
 
     /// Replaces n1, n2 and so on with `nodes`, which repeat if they are too few. Random faults are
     /// generated for a cluster of only the nodes that are not spared, and then renumbered.
-    #[doc(hidden)]
     pub fn renumber(&mut self, nodes: &BTreeSet<Node>) {
         for pick in self.sets_mut().into_iter().flat_map(|set| &mut set.0) {
             if let Pick::Node(node) = pick {
@@ -329,7 +324,6 @@ impl Fault {
     }
 
     /// Returns the node sets that the fault names.
-    #[doc(hidden)]
     pub fn sets_mut(&mut self) -> Vec<&mut NodeSet> {
         match self {
             Fault::Link(_, Partition::Splits(splits)) => {

@@ -36,7 +36,6 @@ pub enum NodeFault {
 
 /// A percentage from 1 to 1000.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-#[doc(hidden)]
 pub struct Percent(pub(crate) u16);
 
 impl Percent {
@@ -67,7 +66,6 @@ impl fmt::Display for Percent {
 /// The node faults to leave active when a step heals only some of the process, clock or disk
 /// faults.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct KeptFaults(Vec<(Node, NodeFault)>);
 
 impl KeptFaults {
@@ -101,9 +99,8 @@ impl FromIterator<(Node, NodeFault)> for KeptFaults {
 }
 
 /// The component of a node that a fault affects: its process, clock or disk. A healing step heals
-/// all faults of one component, unless a [`Scope`](crate::Scope) limits it.
+/// all faults of one component, unless a [`Scope`](crate::language::schedule::Scope) limits it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-#[doc(hidden)]
 pub enum Part {
     /// The process. Healing resumes it and lifts CPU and memory limits.
     Process,
@@ -119,7 +116,7 @@ impl Part {
 
     /// Returns the schedule keyword that heals this component's faults: `resume`, `steady` or
     /// `clear`.
-    pub fn heal_verb(self) -> &'static str {
+    pub(crate) fn heal_verb(self) -> &'static str {
         match self {
             Part::Process => "resume",
             Part::Clock => "steady",
@@ -189,8 +186,8 @@ impl NodeFault {
         NodeFault::KINDS.into_iter().find(|kind| kind.verb() == verb)
     }
 
-    /// Returns the fault's name in histories: the [original spelling](crate::verbs) of its verb.
-    pub fn name(self) -> &'static str {
+    /// Returns the fault's name in histories: the [original spelling](crate::language::verbs) of its verb.
+    pub(crate) fn name(self) -> &'static str {
         crate::language::verbs::original(self.verb())
     }
 
@@ -302,7 +299,7 @@ impl NodeFault {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Fault;
+    use crate::language::fault::Fault;
 
     #[test]
     fn clock_jumps_keep_their_size_and_direction() {

@@ -15,7 +15,7 @@ impl Shutdown {
     /// All kinds of shutdown.
     pub const ALL: [Shutdown; 3] = [Shutdown::Kill, Shutdown::Stop, Shutdown::Unplug];
 
-    /// Returns the fault's name in histories: the [original spelling](crate::verbs) of its verb.
+    /// Returns the fault's name in histories: the [original spelling](crate::language::verbs) of its verb.
     pub fn name(self) -> &'static str {
         crate::language::verbs::original(self.verb())
     }

@@ -4,8 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::{Schedule, display_time};
-use crate::parse_duration;
+use super::Schedule;
+use crate::language::duration::parse_duration;
+use crate::language::syntax::display_time;
 
 /// Minimum number of steps that are written as one `every` line.
 const MIN_REPEATS: usize = 4;
@@ -39,7 +40,6 @@ impl<'a> Timed<'a> {
 impl Schedule {
     /// Like [`Schedule::lines`], but a sequence that consists of whole cycles is written once, with
     /// `repeat`.
-    #[doc(hidden)]
     pub fn folded_lines(&self) -> Vec<String> {
         fold_sequence(self.lines())
     }

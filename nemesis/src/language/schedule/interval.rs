@@ -146,7 +146,6 @@ impl fmt::Display for RandomFaults {
 impl Schedule {
     /// Returns the options `--nemesis` and `--nemesis-interval` that generate this schedule, if it
     /// comes from [`FaultPlan::with_interval`] or [`FaultPlan::with_disk_faults`].
-    #[doc(hidden)]
     pub fn random_arguments(&self) -> Option<String> {
         let RandomFaults { kinds, swarm, interval, .. } = self.random.as_deref()?;
         let kinds = if *swarm { "swarm".to_owned() } else { kinds.to_string() };
@@ -159,6 +158,7 @@ impl Schedule {
     }
 }
 
+#[doc(hidden)]
 impl FaultPlan {
     /// Returns the plan with random faults that last for `interval` on average, and are as far
     /// apart. Without an interval, or without faults, the plan is unchanged.
@@ -166,7 +166,6 @@ impl FaultPlan {
     /// # Errors
     /// Fails if the plan is an explicit schedule, or if the interval is out of range or leaves no
     /// time for one fault of each kind.
-    #[doc(hidden)]
     pub fn with_interval(self, interval: Option<Duration>) -> Result<Self, String> {
         match (self, interval) {
             (FaultPlan::Drawn { kinds, swarm, seed, time, nodes }, Some(_))
@@ -187,7 +186,6 @@ impl FaultPlan {
     ///
     /// # Errors
     /// Also fails if the run is too long to have no interval.
-    #[doc(hidden)]
     pub fn with_disk_faults(
         self,
         disk: Option<DiskFaults>,
@@ -205,7 +203,6 @@ impl FaultPlan {
     }
 
     /// Returns whether the faults are random and come one at a time, without a chosen interval.
-    #[doc(hidden)]
     pub fn has_default_timing(&self) -> bool {
         match self {
             FaultPlan::Drawn { swarm, .. } => !swarm,
@@ -216,7 +213,6 @@ impl FaultPlan {
     }
 
     /// Returns the faults to which [`FaultPlan::with_disk_faults`] has limited the kind `disk`.
-    #[doc(hidden)]
     pub fn disk_faults(&self) -> Option<DiskFaults> {
         match self {
             FaultPlan::Given(schedule) => schedule.random_faults()?.disk,
@@ -229,7 +225,6 @@ impl FaultPlan {
     ///
     /// # Errors
     /// See [`FaultPlan::with_interval`].
-    #[doc(hidden)]
     pub fn schedule_at(self, interval: Option<Duration>) -> Result<Option<Schedule>, String> {
         Ok(match self.with_interval(interval)? {
             FaultPlan::Given(schedule) => Some(schedule),
@@ -241,7 +236,8 @@ impl FaultPlan {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{FaultKind, Step};
+    use crate::language::schedule::Step;
+    use crate::random::generate::FaultKind;
 
     fn drawn(kinds: &str, swarm: bool, seed: u64, time: Duration) -> FaultPlan {
         FaultPlan::Drawn { kinds: kinds.parse().expect(kinds), swarm, seed, time, nodes: 5 }

@@ -35,7 +35,7 @@
 
 mod compact;
 mod interval;
-mod line;
+pub mod line;
 mod names;
 #[cfg(test)]
 mod sequence_tests;
@@ -54,9 +54,8 @@ use crate::language::fault::{Fault, UnknownNode};
 use crate::language::nodes::{Node, NodeSet, Pick};
 use crate::language::syntax::{Cursor, ParseError, display_time, impl_from_str_and_serde};
 use crate::language::wait::Wait;
-pub(crate) use interval::RandomFaults;
-pub use line::ScheduleLine;
-use line::{parse_repeated_sequence, parse_repeating_step, repetitions};
+use interval::RandomFaults;
+use line::{ScheduleLine, parse_repeated_sequence, parse_repeating_step, repetitions};
 use settings::Settings;
 
 /// Maximum number of steps in a schedule after its `every` and `repeat` lines are expanded.
@@ -75,7 +74,6 @@ pub struct Step {
 
 /// An event that triggers a schedule step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[doc(hidden)]
 pub enum Trigger {
     /// A leader is elected (another node, or the same one in a later term), and then this delay
     /// passes.
@@ -131,7 +129,6 @@ impl fmt::Display for Trigger {
 /// Limits a healing step (`restart`, `resume`, `steady` or `clear`) to some of the active faults.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
-#[doc(hidden)]
 pub enum Scope {
     /// Heals only the fault that the step with this index injected, as at the end of `kill leader
     /// for 1s`.
@@ -161,6 +158,7 @@ pub struct Schedule {
     names: Arc<[String]>,
 }
 
+#[doc(hidden)]
 impl Schedule {
     /// Creates a schedule. The steps are sorted by time, and steps with equal times keep their
     /// order.
@@ -171,7 +169,6 @@ impl Schedule {
 
     /// Creates a schedule from typed lines, and the settings `list crash-points` and `space
     /// crash-points by`. Returns `None` if the lines expand to too many steps.
-    #[doc(hidden)]
     pub fn of_lines(
         seed: u64,
         lines: &[ScheduleLine],
@@ -193,14 +190,12 @@ impl Schedule {
     }
 
     /// Returns the steps as typed lines, the inverse of [`Schedule::of_lines`].
-    #[doc(hidden)]
     pub fn typed_lines(&self) -> Vec<ScheduleLine> {
         self.lines_after_editing_steps(|step| Some(step.clone()))
     }
 
     /// Returns the indices of the steps that start with `then`, in order. Each comes with the
     /// duration in its `for` clause, unless its directive has that.
-    #[doc(hidden)]
     pub fn sequence(&self) -> &BTreeMap<usize, Option<Duration>> {
         &self.sequence
     }
@@ -286,7 +281,6 @@ impl Schedule {
     }
 
     /// Returns the schedule with a wait for `time` at the start of its sequence, if it has one.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_sequence_delayed(self, time: Duration) -> Self {
         if self.sequence.is_empty() {
@@ -475,7 +469,6 @@ impl Schedule {
     ///
     /// # Errors
     /// Fails if `text` is not a schedule, or has a name that is unknown or ambiguous.
-    #[doc(hidden)]
     pub fn parse_with_names(text: &str, names: &[String]) -> Result<Self, ParseError> {
         let mut cursor = Cursor::new(text);
         cursor.node_names = names.into();

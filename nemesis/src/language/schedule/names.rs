@@ -15,9 +15,9 @@ use super::Schedule;
 use crate::language::nodes::{Node, is_selector};
 use crate::language::syntax::{Cursor, NODE_PREFIX, ParseError, SELECTOR_PREFIX};
 
+#[doc(hidden)]
 impl Schedule {
     /// Returns the names that n1, n2 and so on stand for, or nothing if the nodes have only numbers.
-    #[doc(hidden)]
     pub fn node_names(&self) -> &[String] {
         &self.names
     }
@@ -27,7 +27,6 @@ impl Schedule {
     ///
     /// # Errors
     /// Returns the name of a step's node that the cluster lacks.
-    #[doc(hidden)]
     pub fn for_nodes(&self, names: &[String]) -> Result<Self, String> {
         if self.random.is_some() {
             return Ok(self.clone());
@@ -52,7 +51,6 @@ impl Schedule {
     }
 
     /// Returns `steps`, whose nodes are numbers, with `names` in their place.
-    #[doc(hidden)]
     pub fn name_nodes(steps: &str, names: &[String]) -> String {
         if names.is_empty() {
             return steps.to_owned();
@@ -68,14 +66,12 @@ impl Schedule {
     }
 
     /// Returns the step with this index for a message, with the names of its nodes.
-    #[doc(hidden)]
     pub fn step_with_names(&self, step: usize) -> String {
         Schedule::name_nodes(&self.step_text(step).unwrap_or_default(), &self.names)
     }
 
     /// Returns the keywords, such as `majority`, that stand in place of nodes in the steps. Leaves
     /// out `victim` and `others` where they only refer to an earlier target.
-    #[doc(hidden)]
     pub fn selectors(&self) -> BTreeSet<String> {
         let text = self.numbered_text();
         let refers_back = |index, word| index > 0 && ["victim", "others"].contains(&word);

@@ -7,7 +7,11 @@ use proptest::prelude::*;
 use proptest::sample::select;
 use proptest::test_runner::RngSeed;
 
-use crate::{Fault, FaultPlan, Node, Role, Schedule, Step};
+use crate::language::fault::Fault;
+use crate::language::nodes::Node;
+use crate::language::role::Role;
+use crate::language::schedule::{Schedule, Step};
+use crate::random::plan::FaultPlan;
 
 /// Every form of a step in a sequence, as it is printed. `NODES` stands for a selector.
 const STEPS: [&str; 28] = [

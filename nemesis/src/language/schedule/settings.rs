@@ -66,6 +66,7 @@ fn expect_words(cursor: &mut Cursor<'_>, words: &str) -> Result<(), ParseError> 
         .try_for_each(|word| cursor.parse_token(&expected, |found| (found == word).then_some(())))
 }
 
+#[doc(hidden)]
 impl Schedule {
     /// Returns the minimum interval between crash points, if the schedule sets one with `space
     /// crash-points by`.
@@ -79,20 +80,17 @@ impl Schedule {
 
     /// Returns whether the schedule has the line `track first-start`, with which a power loss may
     /// also discard what a node wrote and did not sync before the workload.
-    #[doc(hidden)]
     pub fn tracks_first_start(&self) -> bool {
         self.settings.tracks_first_start
     }
 
     /// Returns whether the schedule has the line `allow async-io`, with which traced nodes may use
     /// asynchronous I/O.
-    #[doc(hidden)]
     pub fn allows_async_io(&self) -> bool {
         self.settings.allows_async_io
     }
 
     /// Returns the schedule with or without the line `track first-start`.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_first_start_tracked(mut self, is_tracked: bool) -> Self {
         self.settings.tracks_first_start = is_tracked;
@@ -100,7 +98,6 @@ impl Schedule {
     }
 
     /// Returns the schedule with or without the line `allow async-io`.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_async_io(mut self, is_allowed: bool) -> Self {
         self.settings.allows_async_io = is_allowed;

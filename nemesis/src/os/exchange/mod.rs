@@ -4,7 +4,7 @@
 //! The variables' names are those of the Antithesis SDKs. Some SDKs truncate their file when a
 //! process starts, so every start of a node or command gets files of its own: an [`Outbox`].
 
-mod tail;
+pub mod tail;
 
 use std::fs::{self, File, Permissions};
 use std::io::{self, Read};
@@ -16,8 +16,6 @@ use std::time::Duration;
 
 use rustix::fs::{Mode, OFlags};
 use rustix::process::{Pid, Signal, kill_process};
-
-pub use tail::{ChangeNotifier, Tail};
 
 /// The variable that names the directory that the commands of a run share.
 const SCRATCH_VARIABLE: &str = "RASHOMON_SCRATCH";
@@ -37,7 +35,6 @@ done
 "#;
 
 /// A directory that the harness shares with one node, or with the commands on the clients' side.
-#[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct Exchange(Arc<ExchangeState>);
 
@@ -52,14 +49,12 @@ struct ExchangeState {
 }
 
 /// The files of one start of a node or command.
-#[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct Outbox {
     directory: PathBuf,
 }
 
 /// A request to stop injecting faults. The process that made it waits until it is granted.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct QuietRequest {
     /// The length of the quiet period.

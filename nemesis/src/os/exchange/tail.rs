@@ -23,7 +23,6 @@ pub(super) fn open_regular_file(path: &Path) -> io::Result<File> {
 }
 
 /// The read position in a growing file.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct Tail {
     path: PathBuf,
@@ -103,7 +102,6 @@ impl Tail {
 
 /// Signals writes to files, so that they are read before the next process truncates them. Without
 /// inotify, it never signals, and the caller's polling finds the writes.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct ChangeNotifier {
     #[cfg(target_os = "linux")]
@@ -143,15 +141,15 @@ impl ChangeNotifier {
 #[cfg(not(target_os = "linux"))]
 impl ChangeNotifier {
     /// Creates a notifier that never signals.
-    pub fn open() -> Self {
+    fn open() -> Self {
         ChangeNotifier {}
     }
 
     /// Does nothing.
-    pub fn watch(&self, _path: &Path) {}
+    fn watch(&self, _path: &Path) {}
 
     /// Never returns.
-    pub async fn changed(&self) {
+    async fn changed(&self) {
         std::future::pending().await
     }
 }

@@ -9,14 +9,12 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::healing_command::FindVariable;
+use super::identity::{self, Identity};
 use super::origin::{Origin, is_own};
-use super::{
-    Identity, JOURNAL_VERSION, JournalHeader, JournalLine, Resource, identity, write_line,
-};
+use super::{JOURNAL_VERSION, JournalHeader, JournalLine, Resource, write_line};
 
 /// An error from cleaning up after a killed harness.
 #[derive(Debug, thiserror::Error)]
-#[doc(hidden)]
 pub enum HealError {
     /// The journal cannot be read.
     #[error("cannot read the clean-up journal {}: {source}", path.display())]
@@ -76,7 +74,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// Fails if the journal is unreadable or invalid, if it is not this user's, if the harness is still
 /// running, or if a resource cannot be cleaned up. In the last case the other resources are still
 /// cleaned up and the journal is kept.
-#[doc(hidden)]
 pub fn heal(path: &Path) -> Result<Vec<String>, HealError> {
     heal_with(path, |_, name| std::env::var(name).ok())
 }
@@ -85,7 +82,6 @@ pub fn heal(path: &Path) -> Result<Vec<String>, HealError> {
 ///
 /// # Errors
 /// See [`heal`].
-#[doc(hidden)]
 pub fn heal_with(path: &Path, find_variable: FindVariable) -> Result<Vec<String>, HealError> {
     let read = |source| HealError::Read { path: path.to_owned(), source };
     let file = match File::open(path) {
@@ -217,7 +213,7 @@ fn clean_up(
     let thaw = || {
         for holding in resources {
             if let Resource::Mount { at, .. } = holding {
-                disk::thaw(at);
+                volume::thaw(at);
             }
         }
     };
@@ -251,7 +247,7 @@ fn clean_up(
     for holding in resources {
         match holding {
             Resource::Mount { at, image } => {
-                record_cleanup_result(disk::release(at, image), actions, failures);
+                record_cleanup_result(volume::release(at, image), actions, failures);
             }
             Resource::Hosts { name, switch } => {
                 record_cleanup_result(remove_virtual_network(name, *switch), actions, failures);
@@ -339,11 +335,11 @@ fn processes_of_run(_: &Path) -> Vec<(Identity, String)> {
 }
 
 #[cfg(target_os = "linux")]
-use crate::inject::disk;
+use crate::inject::disk::volume;
 
 /// Stubs for platforms without loop-mounted disks.
 #[cfg(not(target_os = "linux"))]
-mod disk {
+mod volume {
     use std::path::Path;
 
     pub(super) fn thaw(_: &Path) {}

@@ -14,7 +14,6 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A shell command that heals a fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct HealingCommand {
     /// What the command does, such as `resume n1`.
     pub purpose: String,

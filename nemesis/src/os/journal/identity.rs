@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 
 /// The id and start time of a process, which together are unique until the machine reboots.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct Identity {
     /// The process id.
     pub pid: u32,

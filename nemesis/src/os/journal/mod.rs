@@ -21,9 +21,9 @@
 //! holds a lock on the file while it runs. Only the entry of a fault is synced, because processes,
 //! mounts and hosts do not survive a machine crash anyway.
 
-mod heal;
-mod healing_command;
-mod identity;
+pub mod heal;
+pub mod healing_command;
+pub mod identity;
 mod origin;
 
 use std::collections::BTreeSet;
@@ -35,20 +35,17 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use serde::{Deserialize, Serialize};
 
-pub use heal::{HealError, heal, heal_with};
-pub use healing_command::HealingCommand;
-pub use identity::Identity;
+use healing_command::HealingCommand;
+use identity::Identity;
 use origin::Origin;
 
 /// The environment variable that marks every process started by a harness. Its value is the path of
 /// the journal.
-#[doc(hidden)]
 pub const MARK: &str = "RASHOMON_LEASES";
 
 /// A resource that outlives the harness unless it is cleaned up.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[doc(hidden)]
 pub enum Resource {
     /// A process, running or paused.
     Process {
@@ -68,7 +65,7 @@ pub enum Resource {
     /// A virtual network: the nodes' network namespaces, with their bridge, `veth` pairs and
     /// firewall rules.
     Hosts {
-        /// The name to pass to [`hosts::remove`](crate::hosts::remove).
+        /// The name to pass to [`hosts::remove`](crate::inject::hosts::remove).
         name: String,
         /// The inode of the network namespace that holds the bridge. It distinguishes this network
         /// from a later one with the same name.
@@ -112,7 +109,6 @@ const JOURNAL_VERSION: u32 = 1;
 /// Error returned when the clean-up journal cannot be written.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot write the clean-up journal {}: {source}", path.display())]
-#[doc(hidden)]
 pub struct JournalError {
     path: PathBuf,
     source: io::Error,
@@ -120,7 +116,6 @@ pub struct JournalError {
 
 /// The clean-up journal of one harness. All clones write to the same file.
 #[derive(Clone, Debug)]
-#[doc(hidden)]
 pub struct CleanupJournal(Option<Arc<SharedJournal>>);
 
 #[derive(Debug)]
@@ -222,7 +217,6 @@ fn write_line(mut file: &File, line: &impl Serialize) -> io::Result<()> {
 /// An entry in the clean-up journal. Dropping it records that the resource is gone.
 #[derive(Debug)]
 #[must_use = "dropping the entry records that its resource has been cleaned up"]
-#[doc(hidden)]
 pub struct JournalEntry {
     number: u64,
     journal: CleanupJournal,

@@ -4,7 +4,9 @@
 use std::net::{Ipv4Addr, UdpSocket};
 use std::process::Command;
 
-use rashomon_nemesis::hosts::{CONTROL, CommandHost, Hosts, PublishedPort};
+use rashomon_nemesis::internal::inject::hosts::command_host::CommandHost;
+use rashomon_nemesis::internal::inject::hosts::command_host::published_ports::PublishedPort;
+use rashomon_nemesis::internal::inject::hosts::{CONTROL, Hosts};
 use rashomon_nemesis::{Grudge, Node};
 use rashomon_prerequisite::Need;
 

@@ -7,12 +7,13 @@ mod visibility;
 
 use std::path::Path;
 
-use rashomon_harness::comparison::Comparison;
-use rashomon_harness::comparison::anomalies::AnomalyCount;
-use rashomon_harness::comparison::hierarchy::Example;
-use rashomon_harness::comparison::summary::StoreSummary;
-use rashomon_harness::figures::many;
-use rashomon_harness::results::VerdictKind;
+use rashomon_checker::VerdictKind;
+use rashomon_checker::internal::common::sort;
+use rashomon_harness::internal::search::comparison::anomalies::AnomalyCount;
+use rashomon_harness::internal::search::comparison::hierarchy::Example;
+use rashomon_harness::internal::search::comparison::summary::StoreSummary;
+use rashomon_harness::internal::search::comparison::{Comparison, worst_verdict};
+use rashomon_harness::internal::text::figures::many;
 
 use super::counterexample::displayed_operations::{self, DisplayedOperation};
 use super::counterexample::{counterexample_svg, cycle};
@@ -22,7 +23,9 @@ use super::tables;
 use crate::comparison::{
     comparison_title, describe_shared_inputs, faultless_note, format_settings, headline,
 };
-use crate::document::{Block, Column, Table, Text};
+use crate::document::Block;
+use crate::document::table::{Column, Table};
+use crate::document::text::Text;
 
 /// Renders the HTML page of a comparison, with links to the runs whose directories are inside
 /// `place`.
@@ -68,8 +71,8 @@ pub fn render(comparison: &Comparison, place: &Path) -> String {
 }
 
 /// Returns the worst verdict of any store.
-pub fn verdict(summaries: &[StoreSummary]) -> VerdictKind {
-    rashomon_harness::comparison::worst_verdict(summaries)
+fn verdict(summaries: &[StoreSummary]) -> VerdictKind {
+    worst_verdict(summaries)
 }
 
 /// Returns the chart that `draw` writes.
@@ -96,7 +99,7 @@ fn anomaly_examples(stores: &[StoreSummary]) -> Vec<Block> {
 fn counterexamples(column: usize, store: &StoreSummary) -> Vec<Block> {
     let mut guarantees: Vec<_> = store.ladder.0.iter().enumerate().collect();
     // Put claimed guarantees first, and then the strongest ones.
-    rashomon_checker::sort::by(&mut guarantees, |(row, guarantee)| (!guarantee.given, *row));
+    sort::by(&mut guarantees, |(row, guarantee)| (!guarantee.given, *row));
     let mut blocks = Vec::new();
     for (row, guarantee) in guarantees {
         let Some(example) = &guarantee.example else { continue };

@@ -4,17 +4,18 @@
 
 use std::fmt::Write;
 
-use rashomon_harness::comparison::Comparison;
-use rashomon_harness::comparison::plan::Mode;
-use rashomon_harness::comparison::summary::StoreSummary;
-use rashomon_harness::comparison::warnings::Figures;
+use rashomon_checker::internal::common::sort;
+use rashomon_checker::internal::common::text::truncate_with_ellipsis;
+use rashomon_harness::internal::search::comparison::Comparison;
+use rashomon_harness::internal::search::comparison::plan::Mode;
+use rashomon_harness::internal::search::comparison::summary::StoreSummary;
+use rashomon_harness::internal::search::comparison::warnings::Figures;
 
 use crate::comparison::figure::{Figure, RANGE_NOTE};
 use crate::comparison::{
     gentle_load_note, has_partition_sides, marked, observed_guarantee, strongest_held_guarantee,
 };
 use crate::document::escape::escape_html;
-use crate::html::markup::truncate_with_ellipsis;
 
 const WIDTH: f64 = 1180.0;
 /// Height of the headings, and of each store's row.
@@ -33,7 +34,7 @@ const MAX_NAME_CHARS: usize = 28;
 pub(super) fn draw_overview(page: &mut String, comparison: &Comparison) {
     let stores = &comparison.standings;
     let mut rows: Vec<&StoreSummary> = stores.iter().collect();
-    rashomon_checker::sort::by(&mut rows, |store| {
+    sort::by(&mut rows, |store| {
         strongest_held_guarantee(store).map_or(usize::MAX, |(index, _)| index)
     });
     let height = HEADER_HEIGHT + ROW_HEIGHT * rows.len() as f64;

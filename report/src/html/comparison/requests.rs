@@ -5,10 +5,10 @@
 use std::collections::BTreeSet;
 use std::fmt::{self, Write};
 
-use rashomon_harness::comparison::Comparison;
-use rashomon_harness::comparison::summary::{StoreSummary, Timeline};
-use rashomon_harness::run::fault_log::FaultSpan;
-use rashomon_nemesis::verbs;
+use rashomon_harness::internal::run::fault_log::FaultSpan;
+use rashomon_harness::internal::search::comparison::Comparison;
+use rashomon_harness::internal::search::comparison::summary::{StoreSummary, Timeline};
+use rashomon_nemesis::internal::language::verbs;
 
 use crate::comparison::was_staleness_measured;
 use crate::document::escape::escape_html;

@@ -2,14 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use rashomon_harness::comparison::Comparison;
-use rashomon_harness::comparison::anomalies::{AnomalyCount, AnomalyKind};
-use rashomon_harness::comparison::hierarchy::GuaranteeSummary;
-use rashomon_harness::comparison::summary::StoreSummary;
-use rashomon_harness::comparison::tradeoff::Choice;
-use rashomon_harness::comparison::warnings::Figures;
-use rashomon_harness::figures::{count, many};
-use rashomon_harness::guarantees::Status;
+use rashomon_checker::internal::verdict::guarantees::Status;
+use rashomon_harness::internal::search::comparison::Comparison;
+use rashomon_harness::internal::search::comparison::anomalies::AnomalyCount;
+use rashomon_harness::internal::search::comparison::anomalies::kind::AnomalyKind;
+use rashomon_harness::internal::search::comparison::hierarchy::GuaranteeSummary;
+use rashomon_harness::internal::search::comparison::summary::StoreSummary;
+use rashomon_harness::internal::search::comparison::tradeoff::Choice;
+use rashomon_harness::internal::search::comparison::warnings::Figures;
+use rashomon_harness::internal::text::figures::{count, many};
 
 use crate::comparison::figure::add_figures;
 use crate::comparison::{
@@ -17,7 +18,9 @@ use crate::comparison::{
     format_count_range, format_interval, gentle_load_note, marked, status_words, sticky_notes,
     store_row, warning_lines, was_staleness_measured,
 };
-use crate::document::{Block, Cell, Column, Table, Text};
+use crate::document::Block;
+use crate::document::table::{Cell, Column, Table};
+use crate::document::text::Text;
 
 /// Minimum number of runs for showing an anomaly rate. With fewer, its confidence interval is too
 /// wide to be useful.

@@ -1,9 +1,10 @@
 //! Renders a counterexample to a guarantee that the store does not claim. It is shown separately
 //! from the verdict, in neutral colours.
 
-use rashomon_checker::transactions::Violation;
-use rashomon_harness::guarantees::LINEARIZABLE;
-use rashomon_harness::results::{Finding, VerdictKind};
+use rashomon_checker::VerdictKind;
+use rashomon_checker::internal::transactions::violation::Violation;
+use rashomon_checker::internal::verdict::counterexample::Counterexample as Finding;
+use rashomon_checker::internal::verdict::guarantees::LINEARIZABLE;
 
 use super::{cycle, displayed_operations, step_table};
 use crate::document::escape::escape_html;

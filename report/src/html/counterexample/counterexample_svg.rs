@@ -3,18 +3,20 @@
 
 use std::fmt::Write;
 
+use rashomon_checker::internal::common::sort;
+use rashomon_checker::internal::common::text::truncate_with_ellipsis;
+use rashomon_checker::internal::history::operation::Outcome;
+use rashomon_harness::internal::results::statistics::Coverage;
+use rashomon_harness::internal::run::fault_log::{FaultSpan, LeaderChange};
+use rashomon_harness::internal::text::figures;
+use rashomon_nemesis::internal::language::verbs;
+
 use super::displayed_operations::DisplayedOperation;
 use super::nonlinear_axis::{BarSpan, HistoryPoint, NonlinearAxis};
 use crate::client_name;
 use crate::document::escape::escape_html;
-use crate::html::markup::truncate_with_ellipsis;
 use crate::html::plots::fault_bands::{assign_rows, fault_band};
 use crate::html::timeline::axis_unit::AxisUnit;
-use rashomon_checker::history::Outcome;
-use rashomon_harness::figures;
-use rashomon_harness::results::Coverage;
-use rashomon_harness::run::fault_log::{FaultSpan, LeaderChange};
-use rashomon_nemesis::verbs;
 
 /// The room for a picture.
 #[derive(Clone, Copy)]
@@ -321,7 +323,7 @@ impl<'a> FigureLayout<'a> {
             points.extend(span.to.map(|to| (to, important)));
         }
         // Time labels may not all fit, so give priority to the operations that prove the anomaly.
-        rashomon_checker::sort::by(&mut points, |&(key, important)| (!important, key));
+        sort::by(&mut points, |&(key, important)| (!important, key));
         let half_label_width = 29.0;
         let mut taken: Vec<(f64, String)> = Vec::new();
         for (key, _) in points {

@@ -3,10 +3,12 @@
 
 use std::fmt::Write;
 
-use rashomon_checker::transactions::{Dependency, Participant, Step, Violation};
+use rashomon_checker::internal::common::text::truncate_with_ellipsis;
+use rashomon_checker::internal::transactions::violation::{
+    Dependency, Participant, Step, Violation,
+};
 
 use crate::document::escape::{escape_html, prose_html};
-use crate::html::markup::truncate_with_ellipsis;
 
 /// Layout in pixels: character width, line height, padding inside a box, and the gap between boxes.
 const CHAR_WIDTH: usize = 7;
@@ -161,7 +163,9 @@ fn render_caption(violation: &Violation) -> String {
 
 #[cfg(test)]
 mod tests {
-    use rashomon_checker::transactions::{Options, check, read_bytes};
+    use rashomon_checker::internal::transactions::check::check;
+    use rashomon_checker::internal::transactions::input::read::read_bytes;
+    use rashomon_checker::internal::transactions::report::Options;
 
     use super::*;
 

@@ -3,8 +3,9 @@
 
 use std::fmt::Write;
 
+use rashomon_harness::internal::judge::cause::{Cause, Statement, Suspect};
+
 use crate::document::escape::{escape_html, prose_html, with_code_spans};
-use rashomon_harness::cause::{Cause, Statement, Suspect};
 
 /// The way a node's name is set apart.
 #[derive(Clone, Copy)]
@@ -75,6 +76,8 @@ fn find_node_name<'n>(sentence: &str, nodes: &'n [String]) -> Option<(usize, &'n
 
 #[cfg(test)]
 mod tests {
+    use rashomon_harness::internal::judge::cause::Statement;
+
     use super::*;
 
     #[test]

@@ -1,10 +1,12 @@
 //! Selects the operations to display for a counterexample, and their captions.
 
-use rashomon_checker::explain::{Explanation, Role};
-use rashomon_checker::history::OpId;
-
-use rashomon_harness::guarantees::Row;
-use rashomon_harness::results::{Finding, OperationLine};
+use rashomon_checker::internal::explain::Explanation;
+use rashomon_checker::internal::history::operation::OpId;
+use rashomon_checker::internal::model::cause::Role;
+use rashomon_checker::internal::verdict::counterexample::{
+    Counterexample as Finding, OperationLine,
+};
+use rashomon_checker::internal::verdict::guarantees::Row;
 
 /// An operation to display, with its role in the counterexample.
 #[derive(Clone, Copy, Debug)]

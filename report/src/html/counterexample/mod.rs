@@ -5,5 +5,5 @@ pub(crate) mod counterexample_svg;
 pub(crate) mod cycle;
 pub(crate) mod diagnosis;
 pub(crate) mod displayed_operations;
-pub(crate) mod nonlinear_axis;
+mod nonlinear_axis;
 pub(crate) mod step_table;

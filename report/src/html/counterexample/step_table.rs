@@ -4,13 +4,15 @@
 
 use std::fmt::Write;
 
-use rashomon_checker::explain::{Alternative, Step};
-use rashomon_checker::history::OpId;
+use rashomon_checker::internal::common::text::truncate_with_ellipsis;
+use rashomon_checker::internal::explain::longest_order::{Alternative, Step};
+use rashomon_checker::internal::history::operation::OpId;
+use rashomon_checker::internal::verdict::counterexample::{
+    Counterexample as Finding, OperationLine,
+};
 
 use crate::client_name;
 use crate::document::escape::escape_html;
-use crate::html::markup::truncate_with_ellipsis;
-use rashomon_harness::results::{Finding, OperationLine};
 
 /// Maximum length of a label, in characters.
 const MAX_LABEL_CHARS: usize = 80;

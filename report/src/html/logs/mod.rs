@@ -8,16 +8,20 @@ use std::collections::BTreeSet;
 use std::fmt::Write;
 use std::ops::RangeInclusive;
 
-use rashomon_checker::history::Outcome;
-use rashomon_harness::commands::Properties;
-use rashomon_harness::figures::{self, many};
-use rashomon_harness::logs::ranking::{Rank, RunTimes, rank_lines};
-use rashomon_harness::results::{OperationLine, VerdictKind};
-use rashomon_harness::run::logs;
-use rashomon_harness::run::run_dir::{RunDir, utc};
-use rashomon_nemesis::verbs;
+use rashomon_checker::VerdictKind;
+use rashomon_checker::internal::common::sort;
+use rashomon_checker::internal::history::operation::Outcome;
+use rashomon_checker::internal::verdict::counterexample::OperationLine;
+use rashomon_harness::internal::logs::ranking::{Rank, RunTimes, rank_lines};
+use rashomon_harness::internal::run_files::logs;
+use rashomon_harness::internal::run_files::run_dir::utc;
+use rashomon_harness::internal::text::figures::{self, many};
+use rashomon_harness::internal::workload::commands::properties::Properties;
+use rashomon_harness::run::run_dir::RunDir;
+use rashomon_nemesis::internal::language::verbs;
 
-use super::{Operations, Page};
+use super::Page;
+use super::timeline::operations::Operations;
 use crate::document::escape::{escape_html, percent_encode};
 
 /// Limits as (log lines on the page, bytes read from each node's log). The first pair applies to a
@@ -102,7 +106,7 @@ impl<'a> SelectedLogs<'a> {
             .filter(|it| chosen.contains(&it.0))
             .map(|it| it.1)
             .collect();
-        rashomon_checker::sort::by(&mut lines, |line| line.time_ns);
+        sort::by(&mut lines, |line| line.time_ns);
         Some(SelectedLogs { page, directory, evidence, focus, nodes, lines, omitted })
     }
 
@@ -112,11 +116,11 @@ impl<'a> SelectedLogs<'a> {
             |line: &LogLine| self.evidence.iter().any(|it| it.node.as_ref() == Some(&line.node));
         let mut marked: Vec<(usize, &LogLine)> =
             self.lines.iter().enumerate().filter(|(_, it)| it.rank.is_some()).collect();
-        rashomon_checker::sort::by(&mut marked, |(_, line)| {
+        sort::by(&mut marked, |(_, line)| {
             (Reverse(line.rank.map(|it| it.score)), !is_involved(line))
         });
         marked.truncate(MAX_HIGHLIGHTS);
-        rashomon_checker::sort::by(&mut marked, |(number, _)| *number);
+        sort::by(&mut marked, |(number, _)| *number);
         if marked.is_empty() || self.page.verdict != VerdictKind::Violation {
             return String::new();
         }
@@ -150,7 +154,7 @@ impl<'a> SelectedLogs<'a> {
         events.extend(leaders.map(|it| {
             (it.time_ns, "leader", format!("{} is leader{}", it.node, it.term_text(", ", "")))
         }));
-        rashomon_checker::sort::by(&mut events, |(time, ..)| time.abs_diff(*self.focus.end()));
+        sort::by(&mut events, |(time, ..)| time.abs_diff(*self.focus.end()));
         events.truncate(MAX_INTERLEAVED_EVENTS);
         for operation in &self.evidence {
             let at = operation.node.as_ref().map_or(String::new(), |node| format!(" at {node}"));
@@ -211,7 +215,7 @@ impl<'a> SelectedLogs<'a> {
             .into_iter()
             .map(|(time, class, line)| row(time, format!("class=\"{class}\""), class, &line));
         let mut rows: Vec<(u64, String)> = events.chain(lines).collect();
-        rashomon_checker::sort::by(&mut rows, |(time, _)| *time);
+        sort::by(&mut rows, |(time, _)| *time);
         rows.iter().fold(html, |html, (_, row)| html + row) + "</div></section>"
     }
 }
@@ -220,9 +224,7 @@ impl<'a> SelectedLogs<'a> {
 /// lines that are closest to one of the timestamps `anchors` or to a highlighted line.
 fn select_lines(lines: &[LogLine], mut anchors: Vec<u64>, max_lines: usize) -> BTreeSet<usize> {
     let mut unusual: Vec<usize> = (0..lines.len()).filter(|it| lines[*it].rank.is_some()).collect();
-    rashomon_checker::sort::by(&mut unusual, |it| {
-        (Reverse(lines[*it].rank.map(|it| it.score)), lines[*it].time_ns)
-    });
+    sort::by(&mut unusual, |it| (Reverse(lines[*it].rank.map(|it| it.score)), lines[*it].time_ns));
     unusual.truncate(max_lines / 4);
     anchors.extend(unusual.iter().take(MAX_HIGHLIGHTS).map(|it| lines[*it].time_ns));
     let mut nearest: Vec<usize> = (0..lines.len()).collect();

@@ -6,8 +6,10 @@
 
 use std::fmt::Write;
 
+use rashomon_checker::internal::common::sort;
+use rashomon_checker::internal::common::text::truncate_with_ellipsis;
+
 use crate::document::escape::escape_html;
-use crate::html::markup::truncate_with_ellipsis;
 
 /// Widths in pixels: of the time column, of all participants' columns together (if their names
 /// fit), of one participant's column at most, and of the description column.
@@ -66,7 +68,7 @@ pub(crate) enum Delivery {
 
 /// Renders the diagram in a scrolling box, with the participants' names in a fixed header.
 pub(crate) fn draw_message_diagram(lanes: &[Participant], mut rows: Vec<DiagramRow>) -> String {
-    rashomon_checker::sort::by(&mut rows, |row| row.at);
+    sort::by(&mut rows, |row| row.at);
     let even_width = (PARTICIPANTS_WIDTH / lanes.len().max(1)).min(MAX_PARTICIPANT_WIDTH);
     let (mut text_x, mut centres, mut names) = (TIME_WIDTH, Vec::new(), String::new());
     let height = (rows.len() + 1) * ROW_HEIGHT;

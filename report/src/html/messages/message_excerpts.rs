@@ -4,17 +4,19 @@
 use std::collections::BTreeSet;
 use std::fmt::Write;
 
-use rashomon_harness::figures::{count, instant, many, span};
-use rashomon_harness::guarantees::first_violated;
-use rashomon_harness::results::{OperationLine, VerdictKind};
+use rashomon_checker::VerdictKind;
+use rashomon_checker::internal::common::text::truncate_with_ellipsis;
+use rashomon_checker::internal::verdict::counterexample::OperationLine;
+use rashomon_checker::internal::verdict::guarantees::first_violated;
+use rashomon_harness::internal::text::figures::{count, instant, many, span};
 
 use super::message_diagram::{Delivery, DiagramRow, Participant, RowSymbol, draw_message_diagram};
 use super::message_record::{MessageRecord, RecordedMessage};
 use super::simulated_messages::operation_rows;
 use crate::document::escape::escape_html;
+use crate::html::Page;
 use crate::html::counterexample::displayed_operations::DisplayedOperation;
-use crate::html::markup::truncate_with_ellipsis;
-use crate::html::{Operations, Page};
+use crate::html::timeline::operations::Operations;
 
 /// Maximum number of messages for a run to be shown in full. For a longer run, the excerpt from its
 /// start has half this many.

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use rashomon_harness::run::messages::{Event, read};
+use rashomon_harness::internal::run_files::messages::{Event, read};
 use rashomon_harness::run::run_dir::RunDir;
 
 use super::message_diagram::Delivery;

@@ -3,10 +3,12 @@
 
 use std::collections::BTreeSet;
 
+use rashomon_checker::internal::common::sort;
+use rashomon_harness::internal::results::messages::{DeliveryStatus, MessageLine};
+use rashomon_harness::internal::text::figures;
+
 use super::message_diagram::{Delivery, DiagramRow, Participant, RowSymbol, draw_message_diagram};
 use crate::html::counterexample::displayed_operations::DisplayedOperation;
-use rashomon_harness::figures;
-use rashomon_harness::results::{DeliveryStatus, MessageLine};
 
 /// Renders the report section with the message diagram. Returns an empty string if no messages were
 /// recorded.
@@ -18,7 +20,7 @@ pub(crate) fn render_simulated_messages(
     let names: BTreeSet<&String> = messages.iter().flat_map(|it| [&it.from, &it.to]).collect();
     let mut names: Vec<&String> = names.into_iter().collect();
     // Sort by length first, so that n10 comes after n9.
-    rashomon_checker::sort::by(&mut names, |name| (name.len(), *name));
+    sort::by(&mut names, |name| (name.len(), *name));
     let lane = |name: &String| names.iter().position(|it| *it == name);
     let mut rows: Vec<DiagramRow> = messages
         .iter()

@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 use std::fmt::Write;
 
-use rashomon_harness::figures;
-use rashomon_harness::run::fault_log::MemoryUse;
+use rashomon_checker::internal::common::sort;
+use rashomon_harness::internal::run::fault_log::MemoryUse;
+use rashomon_harness::internal::text::figures;
 
 use super::axis::{self, LEFT_MARGIN, RIGHT_MARGIN, WIDTH};
 use crate::document::escape::escape_html;
@@ -76,7 +77,7 @@ fn svg_path_data(points: impl Iterator<Item = Option<(f64, f64)>>) -> String {
 /// Moves `labels` apart vertically, keeping their order and keeping them between [`TOP_MARGIN`] and
 /// `bottom`. Returns them from the lowest to the highest.
 fn spread_labels<T>(mut labels: Vec<(f64, T)>, bottom: f64) -> Vec<(f64, T)> {
-    rashomon_checker::sort::with(&mut labels, |a, b| b.0.total_cmp(&a.0));
+    sort::with(&mut labels, |a, b| b.0.total_cmp(&a.0));
     let mut max_y = bottom;
     for (y, _) in &mut labels {
         *y = y.min(max_y);

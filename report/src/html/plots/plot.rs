@@ -3,14 +3,14 @@
 
 use std::fmt::Write;
 
-use rashomon_checker::history::Outcome;
+use rashomon_checker::internal::history::operation::Outcome;
+use rashomon_harness::internal::results::statistics::Coverage;
+use rashomon_harness::internal::text::figures;
 
 use super::axis::{self, LEFT_MARGIN, RIGHT_MARGIN, WIDTH};
 use super::fault_bands::fault_band;
 use crate::document::escape::escape_html;
 use crate::html::timeline::operations::OperationTimes;
-use rashomon_harness::figures;
-use rashomon_harness::results::Coverage;
 
 const LATENCY_PANEL: PlotPanel = PlotPanel { top: 8.0, height: 132.0 };
 const THROUGHPUT_PANEL: PlotPanel = PlotPanel { top: 156.0, height: 56.0 };

@@ -1,7 +1,7 @@
 //! Chooses the time axis of a history: recorded timestamps, or the order of events if there are
 //! none.
 
-use rashomon_harness::results::OperationLine;
+use rashomon_checker::internal::verdict::counterexample::OperationLine;
 
 /// The unit of the horizontal axis.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -12,14 +12,14 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use rashomon_checker::history::Outcome;
+use rashomon_checker::internal::common::text::truncate_with_ellipsis;
+use rashomon_checker::internal::history::operation::Outcome;
+use rashomon_checker::internal::verdict::counterexample::OperationLine;
 use serde::Serialize;
 
 use super::axis_unit::AxisUnit;
 use super::executions::{ExecutionBar, ExecutionDetails};
 use crate::document::escape::replace_unsafe_chars;
-use crate::html::markup::truncate_with_ellipsis;
-use rashomon_harness::results::OperationLine;
 
 /// Maximum length of a label, in characters. The history file has the full value.
 const MAX_LABEL_CHARS: usize = 120;
@@ -187,7 +187,9 @@ mod tests {
     use std::io::Read;
 
     use flate2::read::GzDecoder;
-    use rashomon_checker::history::OpId;
+    use rashomon_checker::internal::common::text::truncate_with_ellipsis;
+    use rashomon_checker::internal::history::operation::{OpId, Outcome};
+    use rashomon_checker::internal::verdict::counterexample::OperationLine;
 
     use super::*;
 

@@ -1,9 +1,12 @@
 //! Turns the executions of the user's commands into bars of the timeline.
 
-use rashomon_checker::history::Outcome;
-use rashomon_harness::commands::{Execution, ExecutionOutcome, Executions, FailedTest};
-use rashomon_harness::figures::count;
-use rashomon_harness::run::FINAL_READERS;
+use rashomon_checker::internal::history::operation::Outcome;
+use rashomon_harness::internal::run::final_readers::FINAL_READERS;
+use rashomon_harness::internal::text::figures::count;
+use rashomon_harness::internal::workload::commands::executions::{
+    Execution, ExecutionOutcome, Executions,
+};
+use rashomon_harness::internal::workload::commands::test_results::FailedTest;
 use serde::Serialize;
 
 use crate::document::escape::replace_unsafe_chars;

@@ -2,8 +2,8 @@
 
 pub(crate) mod axis_unit;
 pub(crate) mod encode;
-pub(crate) mod executions;
-pub(crate) mod operations;
-pub(crate) mod orders;
-pub(crate) mod process_stride;
+mod executions;
+pub mod operations;
+mod orders;
+pub mod process_stride;
 pub(crate) mod script_data;

@@ -6,12 +6,16 @@
 
 use std::ops::Range;
 
-use rashomon_checker::Model;
-use rashomon_checker::explain::valid_order::{FindOrders, ObjectOrder};
-use rashomon_checker::history::{History, OpId, Operation, Outcome};
-use rashomon_harness::commands::Executions;
-use rashomon_harness::guarantees::{LINEARIZABLE, Row, Status};
-use rashomon_harness::results::{Finding, OperationLine, Results};
+use rashomon_checker::History;
+use rashomon_checker::internal::explain::valid_order::{FindOrders, ObjectOrder};
+use rashomon_checker::internal::history::operation::{OpId, Operation, Outcome};
+use rashomon_checker::internal::model::built_in::Model;
+use rashomon_checker::internal::verdict::counterexample::{
+    Counterexample as Finding, OperationLine,
+};
+use rashomon_checker::internal::verdict::guarantees::{LINEARIZABLE, Row, Status};
+use rashomon_harness::internal::workload::commands::executions::Executions;
+use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
 
 use super::axis_unit::AxisUnit;
@@ -61,7 +65,7 @@ impl Operations {
     }
 
     /// Like [`Self::of`], for a run. Includes a valid order if the run was checked for linearizability.
-    pub fn of_run(history: &History, results: &Results) -> Self {
+    pub(crate) fn of_run(history: &History, results: &Results) -> Self {
         let finding = results.finding.as_ref();
         let is_decided = |row: &Row| {
             row.guarantee == LINEARIZABLE && row.given && row.verdict != Status::Unknown

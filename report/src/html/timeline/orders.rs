@@ -1,6 +1,6 @@
 //! Encodes a valid order of each key's operations for `assets/order.js`.
 
-use rashomon_checker::explain::valid_order::{Effect, ObjectOrder};
+use rashomon_checker::internal::explain::valid_order::{Effect, ObjectOrder};
 use serde_json::{Value, json};
 
 use super::encode::compress;

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use rashomon_checker::history::Outcome;
+use rashomon_checker::internal::history::operation::Outcome;
 
 /// Maximum number of guesses for the difference between a client's successive process numbers.
 const MAX_CANDIDATES: usize = 200;
@@ -37,6 +37,8 @@ pub fn stride(operations: impl Iterator<Item = (u64, Outcome)>) -> u16 {
 
 #[cfg(test)]
 mod tests {
+    use rashomon_checker::internal::history::operation::Outcome;
+
     use super::*;
 
     #[test]

@@ -2,6 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use rashomon_checker::internal::common::sort;
+use rashomon_checker::internal::verdict::counterexample::OperationLine;
+use rashomon_harness::internal::judge::cause::clocks::offsets;
+use rashomon_harness::internal::judge::cause::nodes::{Condition, affected_nodes};
+use rashomon_harness::internal::run::fault_log::{FaultSpan, LeaderChange};
+use rashomon_harness::internal::run::final_readers::FINAL_READERS;
+use rashomon_harness::results::Results;
+use rashomon_nemesis::Node;
+use rashomon_nemesis::internal::language::verbs;
 use serde::Serialize;
 
 use super::axis_unit::AxisUnit;
@@ -11,12 +20,6 @@ use crate::document::escape::replace_unsafe_chars;
 use crate::html::Page;
 use crate::html::counterexample::displayed_operations::DisplayedOperation;
 use crate::html::plots::fault_bands::pattern_index;
-use rashomon_harness::cause::clocks::offsets;
-use rashomon_harness::cause::nodes::{Condition, affected_nodes};
-use rashomon_harness::results::{OperationLine, Results};
-use rashomon_harness::run::FINAL_READERS;
-use rashomon_harness::run::fault_log::{FaultSpan, LeaderChange};
-use rashomon_nemesis::{Node, verbs};
 
 /// Metadata for the report's JavaScript, embedded as the `#report` JSON block. Times are in
 /// microseconds, or are event positions if the history has no timestamps.
@@ -163,6 +166,6 @@ fn timeline_nodes(page: &Page<'_>, operations: &[OperationLine]) -> Vec<String> 
     }
     let mut nodes: Vec<String> = nodes.into_iter().collect();
     // Sort by length first, so that n10 comes after n9.
-    rashomon_checker::sort::by(&mut nodes, |node| (node.len(), node.clone()));
+    sort::by(&mut nodes, |node| (node.len(), node.clone()));
     if nodes.len() > MAX_NODES { Vec::new() } else { nodes }
 }

@@ -3,15 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
-use rashomon_harness::campaign::Ending;
-use rashomon_harness::campaign::Tested;
-use rashomon_harness::figures::{count, many};
-use rashomon_harness::triage::Measures;
+use rashomon_checker::internal::common::sort;
+use rashomon_harness::internal::search::campaign::tally::Tested;
+use rashomon_harness::internal::search::triage::measures::Measures;
+use rashomon_harness::internal::search::triage::record::Ending;
+use rashomon_harness::internal::text::figures::{count, many};
 use rashomon_nemesis::FaultKind;
 
 use super::{Runs, Store};
+use crate::document::Block;
 use crate::document::escape::escape_html;
-use crate::document::{Block, Text};
+use crate::document::text::Text;
 
 /// The faults of all runs.
 pub(in crate::summary) struct Faults {
@@ -159,7 +161,7 @@ impl StoreFaults {
     /// Draws a bar for each fault. Faults of the same kind of `--nemesis` are neighbours.
     fn draw(&self) -> String {
         let mut faults = Vec::from_iter(&self.by_name);
-        rashomon_checker::sort::by(&mut faults, |(name, _)| {
+        sort::by(&mut faults, |(name, _)| {
             let kind = Measures::nemesis_of(name);
             (kind.is_none(), kind)
         });

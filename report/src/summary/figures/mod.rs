@@ -8,19 +8,21 @@
 //!
 //! Each part has a limit on its size, so that a page stays below 5 MB however many runs it covers.
 
-pub(super) mod faults;
-pub(super) mod performance;
-pub(super) mod seeds;
+pub(crate) mod faults;
+pub(crate) mod performance;
+pub(crate) mod seeds;
 #[cfg(test)]
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Component, Path, PathBuf};
 
-use rashomon_harness::campaign::{Cell, Plan, Record, Shard};
-use rashomon_harness::figures::{count, many};
-use rashomon_harness::hunt::is_hunt;
-use rashomon_harness::triage::{Evidence, Line, Measures};
+use rashomon_harness::internal::search::campaign::plan::{Plan, Shard};
+use rashomon_harness::internal::search::hunt::is_hunt;
+use rashomon_harness::internal::search::triage::evidence::{Evidence, Line};
+use rashomon_harness::internal::search::triage::measures::Measures;
+use rashomon_harness::internal::search::triage::record::{Cell, Record};
+use rashomon_harness::internal::text::figures::{count, many};
 
 use crate::document::Block;
 

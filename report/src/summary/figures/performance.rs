@@ -4,9 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
-use rashomon_harness::campaign::Ending;
-use rashomon_harness::figures::span;
-use rashomon_harness::triage::Measures;
+use rashomon_checker::internal::common::sort;
+use rashomon_harness::internal::search::triage::measures::Measures;
+use rashomon_harness::internal::search::triage::record::Ending;
+use rashomon_harness::internal::text::figures::span;
 
 use super::{Place, Run, Runs, Store};
 use crate::document::Block;
@@ -219,7 +220,7 @@ impl Plot {
         let mut shown = self.without_hidden(dots);
         shown.retain(|dot| !std::ptr::eq(dot.run.record, worst.run.record));
         // Later dots cover earlier ones.
-        rashomon_checker::sort::by(&mut shown, |dot| dot.run.record.ending);
+        sort::by(&mut shown, |dot| dot.run.record.ending);
         for dot in shown.iter().chain([&worst]) {
             html += &self.draw_dot(dot);
             links.plotted.insert(dot.run.place);

@@ -6,8 +6,11 @@
 use std::cmp::Reverse;
 use std::path::Path;
 
-use rashomon_harness::campaign::{Ending, MinimisedRun, Part, Record};
-use rashomon_harness::figures::count;
+use rashomon_checker::internal::common::sort;
+use rashomon_harness::internal::search::campaign::minimised::MinimisedRun;
+use rashomon_harness::internal::search::campaign::plan::Part;
+use rashomon_harness::internal::search::triage::record::{Ending, Record};
+use rashomon_harness::internal::text::figures::count;
 use serde::Serialize;
 
 use super::performance::Performance;
@@ -17,7 +20,7 @@ use crate::document::Block;
 use crate::document::escape::{relative_url, replace_unsafe_chars};
 use crate::home::{seed_rows, sign_of};
 use crate::html::markup::script_safe_json;
-use crate::summary::{Entry, REPORT_FILE};
+use crate::summary::entry::{Entry, REPORT_FILE};
 
 /// Number of cells in the grid.
 const CELLS_MAX: usize = 1_000_000;
@@ -127,7 +130,7 @@ impl Grid {
     /// Adds each run's link or command, and then its description, until there is no room left.
     fn add_details(&mut self, runs: &Runs<'_>, kinds: &[Entry], plots: &Performance) {
         let mut ranked = Vec::from_iter(&runs.all);
-        rashomon_checker::sort::by(&mut ranked, |run| {
+        sort::by(&mut ranked, |run| {
             let is_outlier = plots.outliers.contains(&run.place);
             let is_plotted = plots.plotted.contains(&run.place);
             (!is_outlier, Reverse(run.record.ending), !is_plotted)

@@ -2,14 +2,17 @@
 
 use std::path::Path;
 
-use rashomon_harness::campaign::{Cell, Ending, Part, Plan, Record, Shard, Summary};
-use rashomon_harness::comparison::plan::Mode;
-use rashomon_harness::triage::Line;
+use rashomon_harness::internal::results::statistics::Latency;
+use rashomon_harness::internal::search::campaign::plan::{Part, Plan, Shard, Slot};
+use rashomon_harness::internal::search::campaign::summary::Summary;
+use rashomon_harness::internal::search::comparison::plan::Mode;
+use rashomon_harness::internal::search::triage::evidence::Line;
+use rashomon_harness::internal::search::triage::record::{Cell, Ending, Record};
 use serde_json::{Value, json};
 
 use super::Runs;
-use crate::campaign::view;
-use crate::summary::Stage;
+use crate::campaign::view::view;
+use crate::summary::page::Stage;
 
 const PAGE_BYTES_MAX: usize = 5_000_000;
 
@@ -43,7 +46,7 @@ fn plan(stores: &[&str], seeds: u64) -> Plan {
 fn valid_runs(plan: &Plan, measures: &Value) -> Vec<Line> {
     let evidence = json!({ "measures": measures });
     let evidence = (!measures.is_null()).then(|| serde_json::from_value(evidence).unwrap());
-    let line = |slot: rashomon_harness::campaign::Slot| {
+    let line = |slot: Slot| {
         let cell = &plan.parts[slot.part].cell;
         let command = command(&cell.store, slot.seed);
         let record = Record::new(cell, slot.seed, Ending::Valid, "linearizable".into(), command);
@@ -188,7 +191,7 @@ fn assert_bounded(stores: usize, seeds: u64, has_own_commands: bool) {
         let p50_ns = if index == slowest { 900_000_000_000 } else { 1_000 + scattered.pow(3) };
         let measures = evidence.as_mut().unwrap().measures_mut();
         measures.available_permille = Some(scattered as u16);
-        measures.latency = rashomon_harness::results::Latency::of(vec![p50_ns]);
+        measures.latency = Latency::of(vec![p50_ns]);
         if index % 2 == 1 {
             (record.ending, record.why) = (Ending::Violation, "a long story ".repeat(20));
         }

@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
-use rashomon_nemesis::TextDuration;
+use rashomon_nemesis::internal::language::syntax::TextDuration;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{MICROSECOND, MILLISECOND};
@@ -92,10 +92,10 @@ pub struct Chance(u16);
 
 impl Chance {
     /// Probability zero.
-    pub const NEVER: Chance = Chance(0);
+    pub(crate) const NEVER: Chance = Chance(0);
 
     /// Returns the probability `times` / 10,000, capped at 100 %.
-    pub fn in_10_000(times: u16) -> Self {
+    pub(crate) fn in_10_000(times: u16) -> Self {
         Chance(times.min(10_000))
     }
 

@@ -5,24 +5,19 @@
 //! fault kinds and weights the others. A run with a little of everything misses bugs that need a
 //! lot of one fault and none of another.
 
-mod distributions;
-mod kinds;
+pub(crate) mod distributions;
+pub mod kinds;
 mod moderate;
 
 use std::fmt;
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
+use rashomon_nemesis::{FaultKind, FaultKinds};
 use serde::{Deserialize, Serialize};
 
-use rashomon_nemesis::{FaultKind, FaultKinds};
-
 use crate::faults::random_faults::RandomFaults;
-
-pub use distributions::{Chance, EnvironmentError, Latency};
-pub use kinds::simulated_kinds_of;
-pub use kinds::supported_kinds;
-pub(crate) use kinds::{random_kinds, scheduled_kinds};
+use distributions::{Chance, Latency};
 
 /// Network, disk and clock conditions that apply throughout a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -90,7 +85,7 @@ const MILLISECOND: u64 = 1_000_000;
 impl Environment {
     /// The fault-free environment of a quiet data centre. A run switches to it when all faults are
     /// healed at the end of the workload.
-    pub const FAULT_FREE: Environment = Environment {
+    pub(crate) const FAULT_FREE: Environment = Environment {
         latency: Latency { least: 150 * MICROSECOND, spread: 300 * MICROSECOND },
         fsync: Latency { least: 300 * MICROSECOND, spread: MILLISECOND },
         loss: Chance::NEVER,
@@ -104,13 +99,13 @@ impl Environment {
     };
 
     /// Maximum duration of a random pause, in nanoseconds. It is longer than an election.
-    pub const PAUSE_MAX: u64 = 1_200 * MILLISECOND;
+    pub(crate) const PAUSE_MAX: u64 = 1_200 * MILLISECOND;
     /// Largest allowed value of [`Environment::drift_ppm`].
-    pub const DRIFT_PPM_MAX: u32 = 500_000;
+    pub(crate) const DRIFT_PPM_MAX: u32 = 500_000;
 
     /// Generates a random environment in which each of the fault `kinds` has a random intensity. If
     /// `leases` is set, clock faults stay within the assumptions of lease reads.
-    pub fn generate(kinds: &FaultKinds, leases: bool, rng: &mut ChaCha8Rng) -> Self {
+    pub(crate) fn generate(kinds: &FaultKinds, leases: bool, rng: &mut ChaCha8Rng) -> Self {
         let mut environment = Environment::FAULT_FREE;
         environment.latency.spread = rng.random_range(100..4_000) * MICROSECOND;
         environment.fsync.spread = rng.random_range(200..4_000) * MICROSECOND;
@@ -163,6 +158,7 @@ impl Environment {
 #[cfg(test)]
 mod tests {
     use rand::SeedableRng;
+    use rashomon_nemesis::{FaultKind, FaultKinds};
 
     use super::*;
 

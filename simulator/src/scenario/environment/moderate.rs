@@ -6,9 +6,10 @@
 
 use std::time::Duration;
 
-use rashomon_harness::run::nanoseconds;
+use rashomon_harness::internal::run::machine::nanoseconds;
 
-use super::{Chance, Environment, Latency, MICROSECOND, MILLISECOND};
+use super::distributions::{Chance, Latency};
+use super::{Environment, MICROSECOND, MILLISECOND};
 use crate::faults::random_faults::{RandomFault, RandomFaults};
 
 /// The highest probability that one of the messages to all nodes is lost, in units of 1/10,000.

@@ -193,7 +193,7 @@ impl io::Write for ByteCounter {
 #[cfg(test)]
 mod tests {
     use rand::SeedableRng;
-    use rashomon_nemesis::Node;
+    use rashomon_nemesis::{LinkFault, Node, Percent, Rate};
 
     use super::*;
 

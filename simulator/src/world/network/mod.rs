@@ -9,13 +9,14 @@ use std::rc::Rc;
 use rand::{Rng, RngExt};
 use rand_chacha::ChaCha8Rng;
 use rashomon_nemesis::{Grudge, LinkFault};
-use rashomon_stores::observe::Envelope;
-use rashomon_stores::replica::{NodeId, NodeMap};
-
+use rashomon_stores::internal::observe::Envelope;
+use rashomon_stores::internal::replica::node_collections::NodeMap;
+use rashomon_stores::replica::NodeId;
 use serde::{Deserialize, Serialize};
 
 use self::links::{LinkFaults, LinkOutcome};
-use crate::scenario::environment::{Chance, Environment};
+use crate::scenario::environment::Environment;
+use crate::scenario::environment::distributions::Chance;
 
 /// The latency multiplier of each directed link, chosen at random when the link is first used.
 #[derive(Clone, Debug, Default)]
@@ -41,7 +42,6 @@ impl LatencyFactors {
 
 /// Network statistics of a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct Traffic {
     /// Number of messages sent between nodes.
     pub sent: u64,
@@ -238,6 +238,7 @@ impl<M: Serialize> Network<M> {
 #[cfg(test)]
 mod tests {
     use rand::SeedableRng;
+    use rashomon_nemesis::{Grudge, LinkFault};
 
     use super::*;
 

@@ -5,13 +5,16 @@ mod tests;
 
 use std::time::Duration;
 
-use rashomon_nemesis::{FileFault, KeptFaults, Node, NodeFault, Part, Percent};
+use rashomon_nemesis::internal::language::fault::node_fault::KeptFaults;
+use rashomon_nemesis::{FileFault, Node, NodeFault, Part, Percent};
 use rashomon_stores::replica::{NodeId, Replica};
+use rashomon_stores::witness::InvariantViolation;
 
 use super::crashes::CrashCause;
-use super::{DiskCorruption, Event, World, WorldEvent, node_index};
+use super::event::Event;
+use super::outputs::WorldEvent;
+use super::{DiskCorruption, World, node_index};
 use crate::faults::random_faults::RandomFault;
-use rashomon_stores::witness::InvariantViolation;
 
 /// Length of one pause-and-run cycle of a throttled node, in nanoseconds.
 const THROTTLE_PERIOD: u64 = 100_000_000;

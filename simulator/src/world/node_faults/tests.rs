@@ -1,6 +1,7 @@
 //! Tests that a node fault has the same effect whichever other fault is active on the node.
 
-use rashomon_stores::single::{Options, Single};
+use rashomon_nemesis::{Node, NodeFault, Percent};
+use rashomon_stores::internal::single::{Options, Single};
 
 use super::*;
 use crate::scenario::environment::Environment;

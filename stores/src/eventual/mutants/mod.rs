@@ -15,16 +15,16 @@ mod harmless_changes;
 mod repair;
 mod replies;
 
-use std::sync::Arc;
-
 use std::str::FromStr;
+use std::sync::Arc;
 
 use super::Eventual;
 use super::object::{Object, Replaced, Version};
 use super::settings::{Conflicts, Settings};
 use crate::catalogue::{Mutant, Store, UnknownName};
-use crate::kv::{Key, Value};
-use crate::replica::Effects;
+use crate::kv::Key;
+use crate::kv::value::Value;
+use crate::replica::effects::Effects;
 
 /// A planted bug in the eventual store, or a harmless change that serves as a negative control. Its
 /// entry in [`table`] has the same name in kebab case.
@@ -107,7 +107,7 @@ pub fn table() -> impl Iterator<Item = &'static Mutant> {
 
 /// Returns the store settings needed to expose the planted bug `name`, or the default settings if
 /// there is no such bug.
-pub fn settings_for(name: &str) -> Settings {
+pub(crate) fn settings_for(name: &str) -> Settings {
     let entry = entries().find(|(_, _, mutant)| mutant.name == name);
     entry.map_or(Settings::DEFAULT, |(_, settings, _)| *settings)
 }

@@ -2,6 +2,7 @@
 
 use super::{Bug, BugEntry, LAST_WRITER_WINS, WITH_SESSIONS};
 use crate::catalogue::{Area, BugSymptom, Hunt, Mutant};
+use crate::eventual::settings::Settings;
 
 pub(super) const CATALOGUE_ENTRIES: &[BugEntry] = &[
     (
@@ -33,7 +34,7 @@ pub(super) const CATALOGUE_ENTRIES: &[BugEntry] = &[
     ),
     (
         Bug::LeafSkipped,
-        super::Settings { handoff: false, ..LAST_WRITER_WINS },
+        Settings { handoff: false, ..LAST_WRITER_WINS },
         Mutant {
             name: "leaf-skipped",
             area: Area::Repair,
@@ -69,7 +70,7 @@ pub(super) const CATALOGUE_ENTRIES: &[BugEntry] = &[
     ),
     (
         Bug::OlderRepaired,
-        super::Settings { reads: 2, writes: 2, ..LAST_WRITER_WINS },
+        Settings { reads: 2, writes: 2, ..LAST_WRITER_WINS },
         Mutant {
             name: "older-repaired",
             area: Area::Repair,

@@ -12,7 +12,8 @@ use rustc_hash::FxHashMap;
 use crate::kv::Key;
 use crate::paxos::message::{Ballot, Body, Message};
 use crate::replica::NodeId;
-use crate::witness::{InvariantViolation, Promise};
+use crate::witness::InvariantViolation;
+use crate::witness::promise::Promise;
 
 /// The highest ballot for which each acceptor has sent `Accepted`, by key.
 #[derive(Clone, Debug, Default)]

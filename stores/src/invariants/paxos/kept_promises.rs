@@ -16,7 +16,8 @@ use crate::paxos::acceptor::{CONFIGURATION, RESERVED, Record, promise_slot, stat
 use crate::paxos::message::{Ballot, Body, Epoch, Message};
 use crate::replica::NodeId;
 
-use crate::witness::{InvariantViolation, Occasion, Records};
+use crate::witness::promise::Records;
+use crate::witness::{InvariantViolation, Occasion};
 
 const INVARIANT_NAME: &str = "kept promises";
 
@@ -193,10 +194,10 @@ mod tests {
     use std::sync::Arc;
     use std::time::Duration;
 
-    use crate::paxos::Options;
-    use crate::replica::{Effects, Replica, Setup};
-
     use super::*;
+    use crate::paxos::Options;
+    use crate::replica::effects::Effects;
+    use crate::replica::{Replica, Setup};
 
     const NODE: NodeId = NodeId(1);
 

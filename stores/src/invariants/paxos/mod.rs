@@ -10,11 +10,13 @@ mod quorums;
 mod read_safety;
 
 use crate::kv::Key;
+use crate::paxos::Paxos;
+use crate::paxos::events::Note;
 use crate::paxos::message::Message;
-use crate::paxos::{Note, Paxos};
 use crate::replica::{NodeId, RequestId};
-
-use crate::witness::{InvariantChecker, InvariantViolation, Promise, Records};
+use crate::witness::promise::Promise;
+use crate::witness::promise::Records;
+use crate::witness::{InvariantChecker, InvariantViolation};
 use chosen_quorum::ChosenQuorum;
 use chosen_state_lineage::ChosenStateLineage;
 use configurations::AdoptedConfigurations;
@@ -24,7 +26,7 @@ use read_safety::ReadSafety;
 
 /// The invariant checker for CASPaxos.
 #[derive(Clone, Debug, Default)]
-pub struct PaxosInvariants {
+pub(crate) struct PaxosInvariants {
     one_proposal_per_ballot: OneProposalPerBallot,
     chosen_state_lineage: ChosenStateLineage,
     configurations: AdoptedConfigurations,

@@ -6,12 +6,12 @@
 //! Lamport, *The Part-Time Parliament* (1998), condition B2. For tombstones, which require all
 //! members, see Rystsov, *CASPaxos* (2018), §3.1.
 
+use super::configurations::AdoptedConfigurations;
 use crate::kv::Key;
 use crate::paxos::membership::Configuration;
 use crate::paxos::message::Ballot;
-use crate::replica::{NodeId, NodeSet};
-
-use super::configurations::AdoptedConfigurations;
+use crate::replica::NodeId;
+use crate::replica::node_collections::NodeSet;
 use crate::witness::InvariantViolation;
 
 /// Identifies a proposal by its proposer, key and ballot.

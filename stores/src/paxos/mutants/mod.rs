@@ -12,17 +12,19 @@ mod proposer_bugs;
 use std::mem;
 use std::str::FromStr;
 
+use super::Paxos;
 use super::key_state::{CachedChosenState, Proposal, RoundPhase};
 use super::message::{Ballot, KeyOperation};
-use super::{Paxos, Settings};
+use super::settings::Settings;
 use crate::catalogue::{Mutant, Store, UnknownName};
-use crate::kv::{Key, Output, Register};
-use crate::replica::Effects;
+use crate::kv::register::Register;
+use crate::kv::{Key, Output};
+use crate::replica::effects::Effects;
 
 /// A planted bug in CASPaxos, or a harmless change that serves as a negative control. Its entry in
 /// [`table`] has the same name in kebab case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Bug {
+pub(crate) enum Bug {
     /// An acceptor accepts ballots below its promise.
     OldBallotAccepted,
     /// An acceptor accepts a ballot without raising its promise.
@@ -101,7 +103,7 @@ fn entries() -> impl Iterator<Item = &'static (Bug, Mutant)> {
 
 /// Returns the descriptions of all planted bugs, grouped by protocol area, followed by those of the
 /// harmless changes.
-pub fn table() -> impl Iterator<Item = &'static Mutant> {
+pub(crate) fn table() -> impl Iterator<Item = &'static Mutant> {
     entries().map(|(_, mutant)| mutant)
 }
 

@@ -1,6 +1,7 @@
 //! Tests of membership changes.
 
 use super::*;
+use crate::kv::register::Register;
 use crate::replica::Admin;
 
 fn add(node: u16) -> Request {
@@ -255,7 +256,7 @@ fn removed_node_does_not_resurrect_a_deleted_value() {
 
 /// Returns the response that a removed node would give to `body` if it acknowledged every request
 /// and still held the state `old`.
-fn removed_node_response(body: &Body, old: &std::sync::Arc<kv::Register>) -> Option<Body> {
+fn removed_node_response(body: &Body, old: &std::sync::Arc<Register>) -> Option<Body> {
     Some(match body {
         Body::Prepare { ballot, .. } => {
             let accepted = Ballot { counter: ballot.counter - 1, ..*ballot };

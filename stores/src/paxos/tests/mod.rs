@@ -7,8 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::acceptor::{promise_slot, state_slot};
 use super::*;
-use crate::kv::{self, Command, Op, Output, Session, Value};
-use crate::replica::{Effect, Gate, Reply, RequestId};
+use crate::kv::session::Session;
+use crate::kv::value::Value;
+use crate::kv::{self, Command, Op, Output};
+use crate::replica::durability_gate::Gate;
+use crate::replica::{Effect, Reply, RequestId};
 
 /// A test cluster with instant disk syncs and no network delay.
 struct TestCluster {

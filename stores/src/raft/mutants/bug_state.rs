@@ -4,9 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::kv;
+use crate::kv::session::Session;
+use crate::kv::transaction::Step;
 use crate::raft::log::Index;
 use crate::raft::{Leader, Raft, RoleState};
-use crate::replica::{Effects, NodeId, RequestId, Time};
+use crate::replica::effects::Effects;
+use crate::replica::{NodeId, RequestId, Time};
 
 /// State used by planted bugs; empty in a correct node.
 #[derive(Clone, Debug, Default)]
@@ -18,7 +21,7 @@ pub(in crate::raft) struct BugState {
     /// Match index of each follower when this node was last the leader.
     matched: BTreeMap<NodeId, Index>,
     /// The last write of the transaction that is being proposed.
-    pub(super) withheld_write: Option<kv::Step>,
+    pub(super) withheld_write: Option<Step>,
 }
 
 impl BugState {
@@ -76,8 +79,8 @@ impl Raft {
 
 /// Returns a session ID derived from the command's content, so that two identical commands wrongly
 /// count as a retry.
-pub(super) fn session_from_content(command: &kv::Command) -> Option<kv::Session> {
+pub(super) fn session_from_content(command: &kv::Command) -> Option<Session> {
     let session = command.session.as_ref()?;
     let client = Arc::from(format!("{} {:?}", session.client, command.op));
-    Some(kv::Session { client, sequence: 1 })
+    Some(Session { client, sequence: 1 })
 }

@@ -5,7 +5,7 @@
 //! code. The submodules, one per protocol area, hold the descriptions and the test configurations
 //! that expose the bugs.
 
-mod bug_state;
+pub(crate) mod bug_state;
 mod durability;
 mod elections;
 mod harmless_changes;
@@ -15,23 +15,27 @@ mod reads;
 mod replication;
 mod sessions;
 mod snapshots;
-mod transactions;
+pub(crate) mod transactions;
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::str::FromStr;
 use std::sync::Arc;
 
-use super::log::{Index, Log, Payload, RecoveredState};
+use super::log::{self, Index, Log, Payload, RecoveredState};
 use super::membership::Membership;
 use super::message::Chunk;
-use super::{Raft, RoleState, log};
+use super::{Raft, RoleState};
 use crate::catalogue::{Mutant, Store, UnknownName};
-use crate::kv::{self, Command, Op, Session};
-use crate::replica::{Effects, NodeId, NodeSet};
+use crate::kv::session::Session;
+use crate::kv::{self, Command, Op};
+use crate::raft::settings::Settings;
+use crate::replica::NodeId;
+use crate::replica::effects::Effects;
+use crate::replica::node_collections::NodeSet;
 
 /// A planted bug in Raft, or a harmless change that serves as a negative control. Its entry in
-/// [`table`] has the same name in kebab case.
+/// `table` has the same name in kebab case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Bug {
     /// A node votes for more than one candidate in a term.
@@ -265,16 +269,13 @@ fn entries() -> impl Iterator<Item = &'static (Bug, Mutant)> {
 }
 
 /// Returns a fault schedule that exposes the named bug, if random schedules trigger it too rarely.
-pub fn schedule(name: &str) -> Option<&'static str> {
+pub(crate) fn schedule(name: &str) -> Option<&'static str> {
     (name == "lease-forgotten").then_some(leases::LEASE_FORGOTTEN_SCHEDULE)
 }
 
-pub(super) use bug_state::BugState;
-pub use transactions::isolation;
-
 /// Returns the descriptions of all planted bugs, grouped by protocol area, followed by those of the
 /// harmless changes.
-pub fn table() -> impl Iterator<Item = &'static Mutant> {
+pub(crate) fn table() -> impl Iterator<Item = &'static Mutant> {
     entries().map(|(_, mutant)| mutant)
 }
 
@@ -285,7 +286,7 @@ impl FromStr for Bug {
         entries()
             .find(|(_, mutant)| mutant.name == name)
             .map(|(bug, _)| *bug)
-            .ok_or_else(|| Store::Raft(super::Settings::DEFAULT).unknown_bug(name))
+            .ok_or_else(|| Store::Raft(Settings::DEFAULT).unknown_bug(name))
     }
 }
 

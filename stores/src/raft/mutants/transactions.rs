@@ -2,10 +2,12 @@
 
 use super::Bug;
 use crate::catalogue::{Area, BugSymptom, Hunt, Mutant};
-use crate::kv::{Output, Rejection, Step, Store, Transaction};
+use crate::kv::transaction::{Step, Transaction};
+use crate::kv::{Output, Rejection, Store};
+use crate::raft::isolation::Isolation;
 use crate::raft::log::{Entry, Payload};
-use crate::raft::{Isolation, Raft, RoleState};
-use crate::replica::Effects;
+use crate::raft::{Raft, RoleState};
+use crate::replica::effects::Effects;
 
 pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
     (
@@ -249,7 +251,7 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
 ];
 
 /// Returns the isolation level at which to test the named bug, or `None` for the default.
-pub fn isolation(name: &str) -> Option<Isolation> {
+pub(crate) fn isolation(name: &str) -> Option<Isolation> {
     match name.parse().ok()? {
         Bug::ComputedTooEarly => Some(Isolation::ReadCommitted),
         Bug::FirstCommitterForgotten

@@ -1,9 +1,9 @@
 //! Tests of the anomalies that each isolation level allows.
 
-use Isolation::{ReadCommitted, Serializable, Snapshot};
-
 use super::*;
-use crate::kv::{Rejection, Step, Transaction};
+use crate::kv::Rejection;
+use crate::kv::transaction::{Step, Transaction};
+use Isolation::{ReadCommitted, Serializable, Snapshot};
 
 fn read(key: &str) -> Step {
     Step::Read { key: key.into() }
@@ -132,14 +132,17 @@ fn only_read_committed_allows_read_skew() {
 #[test]
 fn oversized_read_set_is_rejected_and_truncated_in_the_log() {
     let mut node = TestNode::sole_leader(options(Some(Serializable)));
-    let large = Value::text(&"x".repeat(kv::APPENDED_MAX / 3));
+    let large = Value::text(&"x".repeat(kv::value::APPENDED_MAX / 3));
     node.transact(1, &[Step::Write { key: "x".into(), value: large }]);
     node.sync_disk();
     let steps: Vec<Step> = (0..9).map(|_| read("x")).chain([write("y", 1)]).collect();
     node.transact(2, &steps);
     node.sync_disk();
     assert_eq!(node.replies[1], (2, Ok(Output::Rejected(Rejection::ReadsTooMuch))));
-    assert!(node.raft.log.get(3).expect("the transaction is logged").size() < 2 * kv::APPENDED_MAX);
+    assert!(
+        node.raft.log.get(3).expect("the transaction is logged").size()
+            < 2 * kv::value::APPENDED_MAX
+    );
     assert_eq!(node.raft.store.get("y"), Value::Null);
 }
 

@@ -10,7 +10,8 @@ mod snapshot;
 use super::log::{Entry, Payload};
 use super::message::{Body, Message, Outcome};
 use super::*;
-use crate::kv::{Command, Op, Output, Value};
+use crate::kv::value::Value;
+use crate::kv::{Command, Op, Output};
 use crate::replica::{Admin, Effect, Reply, Write};
 
 const N1: NodeId = NodeId(1);

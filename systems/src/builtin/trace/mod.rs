@@ -7,7 +7,7 @@
 //! | [`verify`] | recomputes every clock from the send and receive events |
 //! | [`shiviz`] | exports traces for the ShiViz visualiser |
 //!
-//! The trace format is described in [`rashomon_stores::observe::trace`].
+//! The trace format is described in [`trace`](rashomon_stores::internal::observe::trace).
 
 pub mod shiviz;
 pub mod verify;
@@ -19,12 +19,11 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
+use rashomon_checker::internal::common::sort;
+use rashomon_harness::internal::run_files::run_dir::TRACES as DIRECTORY;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_stores::observe::trace::{Event, ParseTraceError, read};
+use rashomon_stores::internal::observe::trace::{Event, ParseTraceError, read};
 use rashomon_stores::replica::NodeId;
-
-/// The subdirectory of a run's output directory that holds the nodes' event traces.
-pub use rashomon_harness::run::run_dir::TRACES as DIRECTORY;
 
 /// An error for traces that are unreadable or inconsistent.
 #[derive(Debug, thiserror::Error)]
@@ -175,7 +174,7 @@ impl Traces {
     pub fn merged(&self) -> Vec<&Event> {
         let mut events: Vec<&Event> = self.nodes.values().flatten().collect();
         // If one event happened before another, its clock has a smaller sum.
-        rashomon_checker::sort::by(&mut events, |event| (clock_sum(event), event.node));
+        sort::by(&mut events, |event| (clock_sum(event), event.node));
         events
     }
 }

@@ -13,7 +13,7 @@ use serde_json::{Map, Value};
 use super::Traces;
 
 /// The regular expression with which ShiViz parses the two lines of each event.
-pub const PATTERN: &str = r"(?<event>.*)\n(?<host>\S*) (?<clock>{.*})";
+const PATTERN: &str = r"(?<event>.*)\n(?<host>\S*) (?<clock>{.*})";
 
 /// Returns `traces` in ShiViz's input format.
 pub fn export(traces: &Traces) -> String {

@@ -10,8 +10,8 @@ use std::collections::BTreeMap;
 
 use petgraph::algo::toposort;
 use petgraph::graph::{DiGraph, NodeIndex};
-use rashomon_stores::clock::vector::Vector;
-use rashomon_stores::observe::trace::{Event, Kind};
+use rashomon_stores::internal::clock::vector::Vector;
+use rashomon_stores::internal::observe::trace::{Event, Kind};
 use rashomon_stores::replica::NodeId;
 
 use super::{EventId, TraceError, Traces};

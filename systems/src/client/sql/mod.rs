@@ -13,15 +13,20 @@ use std::time::Duration;
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
-use rashomon_checker::consistency::MISMATCH;
 use rashomon_checker::history::Value;
-use rashomon_harness::operation::{Operation, Step, field};
+use rashomon_checker::internal::consistency::objects::MISMATCH;
+use rashomon_harness::embedded::Attempt;
+use rashomon_harness::internal::client::TIMEOUT;
+use rashomon_harness::internal::client::connection::SessionKind;
+use rashomon_harness::internal::operation::functions::field;
+use rashomon_harness::internal::operation::transaction::Step;
+use rashomon_harness::internal::retry::NO_CONNECTION;
+use rashomon_harness::internal::run_files::transcript;
+use rashomon_harness::internal::system::client_state::SessionId;
+use rashomon_harness::internal::workload::transactions::bank::ACCOUNTS;
+use rashomon_harness::operation::Operation;
 use rashomon_harness::plan::Plan;
-use rashomon_harness::retry::Attempt;
-use rashomon_harness::system::{SessionId, transcript};
-use rashomon_harness::workload::bank::ACCOUNTS;
 
-use crate::client::api::{NO_CONNECTION, SessionKind, TIMEOUT};
 use crate::client::pending_connections::PendingConnections;
 use crate::databases::binary::CommonSettings;
 use crate::databases::stress_settings::{self, Padding, Stress};
@@ -547,7 +552,7 @@ mod tests {
         type Error = String;
 
         fn dialect(&self, _: &SqlOptions) -> Dialect {
-            use dialect::Part::{Begin, Commit, Delete, Upsert};
+            use super::dialect::Part::{Begin, Commit, Delete, Upsert};
             let forms =
                 [(Begin, "BEGIN"), (Upsert, "INSERT"), (Delete, "DELETE"), (Commit, "COMMIT")];
             let forms = forms.map(|(part, form)| (part, form.to_owned())).into();

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
+use rashomon_harness::internal::client::Endpoint;
 use rashomon_harness::system::SystemError;
 use rashomon_nemesis::Node;
 
 use super::ManagedCluster;
-use crate::client::api::Endpoint;
 
 /// The interval at which the nodes' sockets are examined.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);

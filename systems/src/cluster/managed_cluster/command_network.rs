@@ -4,11 +4,15 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use rashomon_harness::internal::system::command_environment::{
+    CommandEnvironment, ContactCounter, Peer,
+};
+use rashomon_harness::internal::workload::commands::Commands;
 use rashomon_harness::plan::Plan;
-use rashomon_harness::system::{CommandEnvironment, ContactCounter, Peer};
-use rashomon_harness::workload::commands::Commands;
 use rashomon_nemesis::Node;
-use rashomon_nemesis::hosts::{self, CommandHost, DataCounters};
+use rashomon_nemesis::internal::inject::hosts::command_host::CommandHost;
+use rashomon_nemesis::internal::inject::hosts::command_host::data_counters::DataCounters;
+use rashomon_nemesis::internal::inject::hosts::loopback::sandbox::has_namespaces;
 
 /// Returns whether `plan` has commands that run on the clients' side, and these can have a host.
 pub(super) fn is_needed(plan: &Plan, environment: &CommandEnvironment) -> bool {
@@ -17,7 +21,7 @@ pub(super) fn is_needed(plan: &Plan, environment: &CommandEnvironment) -> bool {
         Some(Commands::Listed(commands)) => commands.iter().any(|command| command.node.is_none()),
         Some(_) => true,
     };
-    has_outer_commands && environment.embedded.is_none() && hosts::has_namespaces()
+    has_outer_commands && environment.embedded.is_none() && has_namespaces()
 }
 
 /// Makes the commands of `environment` run on `host`.

@@ -7,19 +7,25 @@ use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 use std::time::Duration;
 
-use rashomon_checker::verdict::Finding;
-use rashomon_harness::judge::Caveat;
-use rashomon_harness::run::PROGRESS_TIMEOUT;
-use rashomon_harness::run::orders::{Reply, Task};
+use rashomon_checker::internal::verdict::finding::Finding;
+use rashomon_harness::internal::client::{DatabaseApi, Endpoint, Endpoints};
+use rashomon_harness::internal::judge::caveat::Caveat;
+use rashomon_harness::internal::run::orders::{Reply, Task};
+use rashomon_harness::internal::run::recovery::PROGRESS_TIMEOUT;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{BoxFuture, SystemError};
-use rashomon_nemesis::hosts::{Confinement, PublishedPort};
-use rashomon_nemesis::{Launch, Node};
+use rashomon_nemesis::Node;
+use rashomon_nemesis::internal::inject::hosts::command_host::published_ports::PublishedPort;
+use rashomon_nemesis::internal::inject::hosts::confinement::Confinement;
+use rashomon_nemesis::internal::os::process::Launch;
 
-use super::{HealthCheck, confinement};
-use crate::client::api::{DatabaseApi, Endpoint, Endpoints};
+use super::confinement;
+use super::health::HealthCheck;
 use crate::cluster::after_restart::AfterRestartStatus;
-use crate::cluster::monitor::{DataLossFault, Needs, ReplicaProperties, RestartPolicy, Rules};
+use crate::cluster::monitor::DataLossFault;
+use crate::cluster::monitor::replicas::ReplicaProperties;
+use crate::cluster::monitor::restarts::{Needs, RestartPolicy};
+use crate::cluster::monitor::rules::Rules;
 use crate::cluster::upgrade::Upgrade;
 use crate::databases::config_file::Configuration;
 

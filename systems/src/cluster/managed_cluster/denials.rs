@@ -3,9 +3,12 @@
 use std::path::{Path, PathBuf};
 use std::sync::{LazyLock, Mutex, PoisonError};
 
-use rashomon_checker::verdict::{Finding, FindingKind};
-use rashomon_harness::system::redaction::reveal_words;
-use rashomon_nemesis::{Node, hosts};
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
+use rashomon_harness::internal::run_files::redaction::reveal_words;
+use rashomon_nemesis::Node;
+use rashomon_nemesis::internal::inject::hosts::loopback::sandbox::{
+    files_directory, has_namespaces,
+};
 use regex::{Regex, RegexBuilder};
 use rustix::fs::Access;
 
@@ -21,7 +24,7 @@ const KERNEL_DIRECTORIES: [&str; 2] = ["/proc", "/sys"];
 
 /// Matches the report of a denied write.
 static DENIAL: LazyLock<Regex> = LazyLock::new(|| {
-    let words = if hosts::has_namespaces() { "read-only file system" } else { LANDLOCK_DENIALS };
+    let words = if has_namespaces() { "read-only file system" } else { LANDLOCK_DENIALS };
     let pattern = RegexBuilder::new(words).unicode(false).case_insensitive(true).build();
     pattern.expect("the pattern is valid")
 });
@@ -32,7 +35,7 @@ pub(super) fn broken_rule(text: &str) -> Option<&'static str> {
 }
 
 fn rule() -> &'static str {
-    if hosts::has_namespaces() {
+    if has_namespaces() {
         "a confined node cannot write there. Keep the file in `{data}` or `$TMPDIR`, list its directory \
          in the store file's `private_directories`, or let nodes change your files with \
          `confine = false` or --no-confine (docs/your-store.md#confinement)"
@@ -77,12 +80,11 @@ fn is_protected(word: &str, directory: &Path) -> bool {
     let Some(existing) = path.ancestors().find(|ancestor| ancestor.exists()) else { return false };
     // Any word could be a new file in the working directory, and the target of a request one in `/`.
     let is_path = match word.starts_with('/') {
-        true => hosts::has_namespaces() || existing.parent().is_some(),
+        true => has_namespaces() || existing.parent().is_some(),
         false => word.contains(['.', '/']) && existing != directory,
     };
     // A fault may make a node's own disk read-only.
-    let mut others =
-        KERNEL_DIRECTORIES.into_iter().map(PathBuf::from).chain([hosts::files_directory()]);
+    let mut others = KERNEL_DIRECTORIES.into_iter().map(PathBuf::from).chain([files_directory()]);
     is_path
         && !others.any(|other| path.starts_with(other))
         && rustix::fs::access(existing, Access::WRITE_OK).is_ok()

@@ -10,15 +10,18 @@ use std::process::Command;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use rashomon_harness::internal::client::Endpoint;
 use rashomon_harness::system::Unsettled;
 use rashomon_nemesis::Node;
-use rashomon_nemesis::hosts::Confinement;
-use rashomon_nemesis::runner::{self, CommandError};
+use rashomon_nemesis::internal::inject::hosts::confinement::Confinement;
+use rashomon_nemesis::internal::os::runner::{self, CommandError};
 use tokio::task::JoinSet;
 
-use super::{Database, ManagedCluster};
-use crate::client::api::Endpoint;
-use crate::cluster::monitor::{FaultCondition, Monitor, RestartLoop};
+use super::ManagedCluster;
+use super::database::Database;
+use crate::cluster::monitor::Monitor;
+use crate::cluster::monitor::fault_conditions::FaultCondition;
+use crate::cluster::monitor::restarts::RestartLoop;
 
 /// Pause between two checks of a node. It replaces their `interval`, which is often 30 s.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -316,6 +319,8 @@ impl ManagedCluster {
 
 #[cfg(test)]
 mod tests {
+    use rashomon_nemesis::Node;
+
     use super::*;
 
     /// Returns the required nodes, given each node's command and its results before the faults.

@@ -1,15 +1,15 @@
 //! Starts and controls clusters of third-party databases. Each node runs the database's own binary
 //! on its own host, in a virtual network that is created for the test run
-//! ([`rashomon_nemesis::hosts`]).
+//! ([`hosts`](rashomon_nemesis::internal::inject::hosts)).
 //!
 //! A database defines how its nodes start ([`Database`]) and how to talk to them ([`DatabaseApi`]). This
 //! module starts the nodes, injects faults and monitors the processes.
 
 mod addresses;
 mod command_network;
-mod database;
+pub(crate) mod database;
 mod denials;
-mod health;
+pub(crate) mod health;
 mod node_files;
 mod setup_jobs;
 mod startup;
@@ -24,37 +24,52 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
 use rashomon_checker::consistency::Clocks;
-use rashomon_checker::verdict::Finding;
-use rashomon_harness::guarantees::Guarantees;
-use rashomon_harness::judge::Caveat;
+use rashomon_checker::internal::verdict::finding::Finding;
+use rashomon_checker::verdict::Guarantees;
+use rashomon_harness::internal::client::{ClusterHandle, Endpoint, Endpoints};
+use rashomon_harness::internal::judge::caveat::Caveat;
+use rashomon_harness::internal::results::remarks::Remarks;
+use rashomon_harness::internal::run::orders::{Member, Reply, Task};
+use rashomon_harness::internal::run_files::node_data;
+use rashomon_harness::internal::run_files::redaction::masked::Masked;
+use rashomon_harness::internal::system::cluster_state::Membership;
+use rashomon_harness::internal::system::cluster_state::Survivors;
+use rashomon_harness::internal::system::command_environment::CommandEnvironment;
+use rashomon_harness::internal::workload::Generator;
 use rashomon_harness::plan::Plan;
-use rashomon_harness::results::Remarks;
-use rashomon_harness::run::node_data;
-use rashomon_harness::run::orders::{Member, Reply, Task};
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_harness::system::redaction::Masked;
 use rashomon_harness::system::{
-    Applied, BoxFuture, Client, Cluster, CommandEnvironment, Leader, Membership, Profile,
-    Survivors, SystemError, Unsettled, Unsuitable,
+    Applied, BoxFuture, Client, Cluster, Leader, Profile, SystemError, Unsettled, Unsuitable,
 };
-use rashomon_harness::workload::Generator;
-use rashomon_nemesis::hosts::{self, CommandHost, Confinement, Hosts, HostsError};
-use rashomon_nemesis::{
-    Action, CleanupJournal, CrashPoint, DiskError, Exchange, FaultKind, FaultKinds, Guest,
-    GuestCommand, Hit, InjectError, Injector, KeptFaults, Launch, Node, NodeProcess, Shutdown,
-    StopInterrupter, Supervisor, Volume,
+use rashomon_nemesis::internal::inject::disk::DiskError;
+use rashomon_nemesis::internal::inject::disk::volume::Volume;
+use rashomon_nemesis::internal::inject::hosts::command_host::CommandHost;
+use rashomon_nemesis::internal::inject::hosts::confinement::Confinement;
+use rashomon_nemesis::internal::inject::hosts::loopback::sandbox::{
+    files_directory, has_namespaces,
 };
+use rashomon_nemesis::internal::inject::hosts::{Hosts, HostsError};
+use rashomon_nemesis::internal::inject::injector::stop_interrupter::StopInterrupter;
+use rashomon_nemesis::internal::inject::injector::{InjectError, Injector};
+use rashomon_nemesis::internal::inject::supervisor::Supervisor;
+use rashomon_nemesis::internal::language::fault::crash_point::{CrashPoint, Hit};
+use rashomon_nemesis::internal::language::fault::node_fault::KeptFaults;
+use rashomon_nemesis::internal::os::exchange::Exchange;
+use rashomon_nemesis::internal::os::guest::{Guest, GuestCommand};
+use rashomon_nemesis::internal::os::journal::CleanupJournal;
+use rashomon_nemesis::internal::os::process::{Launch, NodeProcess};
+use rashomon_nemesis::internal::os::tool::can_mount_volumes;
+use rashomon_nemesis::{Action, FaultKind, FaultKinds, Node, Shutdown};
 
-use crate::client::api::{ClusterHandle, Endpoint, Endpoints};
 use crate::cluster::after_restart::AfterRestartTasks;
 use crate::cluster::faults::FaultTracker;
-use crate::cluster::monitor::{DataLossFault, Monitor, ReplicaProperties, RestartPolicy};
+use crate::cluster::monitor::replicas::ReplicaProperties;
+use crate::cluster::monitor::restarts::RestartPolicy;
+use crate::cluster::monitor::{DataLossFault, Monitor};
 use crate::cluster::supervision::{self, NodeSupervisors};
 use crate::cluster::upgrade;
 use crate::databases::server_version;
-
-pub(crate) use database::{Database, MembershipRequest, MembershipResult, ProcessState};
-pub(crate) use health::HealthCheck;
+use database::{Database, MembershipRequest, MembershipResult};
 use health::HealthChecks;
 use node_files::NodeFiles;
 use setup_jobs::SetupJobs;
@@ -110,7 +125,7 @@ pub(crate) fn default_profile() -> Profile {
 pub(crate) fn data_directory(directory: &RunDir, node: Node) -> PathBuf {
     let mut hasher = DefaultHasher::new();
     directory.path().hash(&mut hasher);
-    hosts::files_directory().join(format!("{:016x}/{node}", hasher.finish()))
+    files_directory().join(format!("{:016x}/{node}", hasher.finish()))
 }
 
 /// Returns the directory for files that the nodes of a run share. Disk faults do not affect it.
@@ -143,7 +158,7 @@ pub(crate) fn confinement(launch: &Launch, working_directory: &Path) -> Confinem
 pub(crate) fn as_ordinary_user(user: u32) -> Vec<OsString> {
     let ids = [format!("--map-user={user}"), format!("--map-group={user}")];
     let words = ["unshare".to_owned(), "--user".to_owned()].into_iter().chain(ids);
-    words.filter(|_| hosts::has_namespaces()).map(OsString::from).collect()
+    words.filter(|_| has_namespaces()).map(OsString::from).collect()
 }
 
 /// Returns why `what`, which must not run as root, needs namespaces, if it does.
@@ -279,7 +294,7 @@ impl ManagedCluster {
         if database.shares_localhost() {
             hosts.share_localhost().map_err(InjectError::from)?;
         }
-        let has_disks = plan.faults.needs_disks() && rashomon_nemesis::can_mount_volumes();
+        let has_disks = plan.faults.needs_disks() && can_mount_volumes();
         if has_disks {
             Node::first(plan.nodes)
                 .try_for_each(|node| attach_disk(&mut hosts, directory, node))?;

@@ -5,10 +5,13 @@ use std::process::ExitStatus;
 use std::time::{Duration, Instant};
 
 use rashomon_harness::system::SystemError;
-use rashomon_nemesis::hosts::Hosts;
-use rashomon_nemesis::{InjectError, Launch, Node, NodeProcess};
+use rashomon_nemesis::Node;
+use rashomon_nemesis::internal::inject::hosts::Hosts;
+use rashomon_nemesis::internal::inject::injector::InjectError;
+use rashomon_nemesis::internal::os::process::{Launch, NodeProcess};
 
-use super::{Database, ProcessState, endpoint, scratch_directory};
+use super::database::{Database, ProcessState};
+use super::{endpoint, scratch_directory};
 
 /// Time for which a job that fails is started again. It usually fails because the nodes are not up yet.
 const RETRY_PERIOD: Duration = Duration::from_secs(30);

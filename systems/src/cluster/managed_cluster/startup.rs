@@ -4,13 +4,16 @@ use std::collections::BTreeSet;
 use std::process::ExitStatus;
 use std::time::{Duration, Instant};
 
-use rashomon_harness::run::live::with_causes;
+use rashomon_harness::internal::live_run::live::with_causes;
 use rashomon_harness::system::{BoxFuture, Cluster, SystemError};
-use rashomon_nemesis::{Hit, Node};
+use rashomon_nemesis::Node;
+use rashomon_nemesis::internal::language::fault::crash_point::Hit;
 
 use super::addresses::AddressWatch;
-use super::{ManagedCluster, POLL_INTERVAL, ProcessState, attach_exchange, prepare_node_launch};
-use crate::cluster::monitor::{RestartLoop, startup_failure_lines};
+use super::database::ProcessState;
+use super::{ManagedCluster, POLL_INTERVAL, attach_exchange, prepare_node_launch};
+use crate::cluster::monitor::restarts::RestartLoop;
+use crate::cluster::monitor::startup::startup_failure_lines;
 
 /// Timeout for the cluster to start serving. It is long, so that a busy machine does not cause a
 /// spurious failure.

@@ -3,12 +3,13 @@
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 
-use rashomon_checker::verdict::{Finding, FindingKind};
-use rashomon_harness::facts::ProcessExit;
-use rashomon_harness::logs::fatal::Fatal;
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
+use rashomon_harness::internal::facts::findings::ProcessExit;
+use rashomon_harness::internal::logs::fatal::Fatal;
 use rustix::process::Signal;
 
-use super::{Pattern, log};
+use super::log;
+use super::rules::Pattern;
 
 /// Maximum number of characters of a log line that a finding's message quotes.
 const MAX_MESSAGE_QUOTE_CHARS: usize = 400;
@@ -60,7 +61,11 @@ pub(crate) fn exit_finding(node: &str, status: ExitStatus, log: &[u8]) -> Findin
 /// the end of its `log` says so. That is a limit of this machine, not a crash.
 #[cfg(target_os = "linux")]
 pub(super) fn user_switch_loop(node: impl std::fmt::Display, log: &[u8]) -> Option<Finding> {
-    let is_report = |line: &String| line.starts_with(rashomon_nemesis::hosts::USER_SWITCH_LOOP);
+    let is_report = |line: &String| {
+        line.starts_with(
+            rashomon_nemesis::internal::inject::hosts::confinement::user_switches::USER_SWITCH_LOOP,
+        )
+    };
     let line = log::lines(log).rfind(is_report)?;
     let reason = line.trim_start_matches("rashomon: ");
     Some(Finding::new(FindingKind::RunFailed, format!("{node} did not start: {reason}")))

@@ -3,10 +3,13 @@
 use std::io::Write;
 use std::os::unix::process::ExitStatusExt;
 
-use rashomon_checker::verdict::FindingKind;
-use rashomon_harness::logs::fatal::Fatal;
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
+use rashomon_harness::internal::logs::fatal::Fatal;
+use rashomon_nemesis::Node;
+use rashomon_nemesis::internal::inject::injector::outcome::Outcome;
 
 use super::*;
+use crate::cluster::monitor::rules::ExpectedExit;
 
 const N1: Node = Node(1);
 const GO_STACK: &str = "\n\ngoroutine 1 [running]:\nmain.apply(0x0)\n\t/src/main.go:5 +0x53";

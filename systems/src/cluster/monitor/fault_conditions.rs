@@ -161,6 +161,8 @@ impl FaultConditions {
 
 #[cfg(test)]
 mod tests {
+    use rashomon_nemesis::Node;
+
     use super::FaultCondition::*;
     use super::*;
 

@@ -4,14 +4,15 @@ use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 use std::sync::LazyLock;
 
-use rashomon_checker::verdict::{Finding, FindingKind};
-use rashomon_harness::logs::fatal::stated_reason;
-use rashomon_harness::logs::severity::Level;
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
+use rashomon_harness::internal::logs::fatal::reason::stated_reason;
+use rashomon_harness::internal::logs::severity::Level;
 use rustix::process::Signal;
 
-use super::evidence::finding_with_log;
-use super::rules::{ends_by, signal_name};
-use super::{FaultCondition, Pattern, fatal_report, log};
+use super::evidence::{fatal_report, finding_with_log};
+use super::fault_conditions::FaultCondition;
+use super::log;
+use super::rules::{Pattern, ends_by, signal_name};
 
 /// Matches the names and messages of `EIO`, `ENOSPC` and their relatives. Java reports a failed
 /// `fsync` without its error.

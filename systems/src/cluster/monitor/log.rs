@@ -5,8 +5,8 @@ use std::io::{Read, Seek, SeekFrom};
 use std::path::Path;
 use std::time::Instant;
 
-use rashomon_checker::verdict::{Finding, FindingKind};
-use rashomon_harness::system::redaction::{redact, reveal_words};
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
+use rashomon_harness::internal::run_files::redaction::{redact, reveal_words};
 
 /// Maximum number of bytes that are read from a log at once. Older output is skipped.
 const READ_LIMIT: u64 = 4 << 20;
@@ -176,11 +176,13 @@ pub(super) fn shorten(line: &str, limit: usize) -> String {
 mod tests {
     use std::io::Write;
 
+    use rashomon_harness::internal::run_files::redaction;
+
     use super::*;
 
     #[test]
     fn a_shortened_line_has_all_of_a_secret_or_none() {
-        rashomon_harness::system::redaction::register("PHRASE", "correct-horse-battery").unwrap();
+        redaction::register("PHRASE", "correct-horse-battery").unwrap();
         let line = "login correct-horse-battery failed";
         assert_eq!(shorten(line, 20), "login ");
         assert_eq!(shorten(line, 29), "login correct-horse-battery f");

@@ -3,24 +3,24 @@
 //!
 //! The monitor only reports. It never restarts a node or ends a run.
 
-mod evidence;
+pub(crate) mod evidence;
 #[cfg(test)]
 mod excuse_tests;
-mod fault_conditions;
+pub(crate) mod fault_conditions;
 mod injected_errors;
 pub(crate) mod log;
 #[cfg(test)]
 mod program_tests;
 #[cfg(target_os = "linux")]
-mod refusals;
+pub(crate) mod refusals;
 #[cfg(target_os = "linux")]
-mod replicas;
+pub(crate) mod replicas;
 #[cfg(test)]
 mod restart_tests;
-mod restarts;
-mod rules;
+pub(crate) mod restarts;
+pub(crate) mod rules;
 #[cfg(target_os = "linux")]
-mod startup;
+pub(crate) mod startup;
 mod terms;
 mod watched_node;
 
@@ -31,29 +31,21 @@ use std::process::ExitStatus;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
-use rashomon_checker::verdict::Finding;
-use rashomon_harness::facts::UnsettledKind;
+use rashomon_checker::internal::verdict::finding::Finding;
+use rashomon_harness::internal::facts::recovery::UnsettledKind;
 use rashomon_harness::system::{Leader, Unsettled};
-use rashomon_nemesis::{Action, FileFault, Node, Outcome, Shutdown};
+use rashomon_nemesis::internal::inject::injector::outcome::Outcome;
+use rashomon_nemesis::{Action, FileFault, Node, Shutdown};
+
+use fault_conditions::{FaultCondition, FaultConditions};
+use restarts::{ExitCause, Outages};
+use rules::Rules;
+use watched_node::WatchedNode;
 
 #[cfg(target_os = "linux")]
-pub(crate) use evidence::finding_with_log;
-pub(crate) use evidence::{exit_finding, fatal_report};
-pub(crate) use fault_conditions::{FaultCondition, FaultConditions};
+use refusals::describe_refusal;
 #[cfg(target_os = "linux")]
-pub(crate) use refusals::describe_refusal;
-#[cfg(target_os = "linux")]
-pub(crate) use replicas::ReplicaProperties;
-pub(crate) use restarts::RestartPolicy;
-use restarts::{ExitCause, Outages};
-#[cfg(target_os = "linux")]
-pub(crate) use restarts::{Needs, RestartLoop};
-#[cfg(target_os = "linux")]
-pub(crate) use rules::GO_PANIC_PATTERNS;
-pub(crate) use rules::{ExpectedExit, Pattern, Rules};
-#[cfg(target_os = "linux")]
-pub(crate) use startup::startup_failure_lines;
-use watched_node::WatchedNode;
+use replicas::ReplicaProperties;
 
 /// A fault that can destroy data which a node has acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -111,7 +103,7 @@ impl Monitor {
     pub(crate) fn set_supervisor(
         &self,
         node: Node,
-        supervisor: Option<rashomon_nemesis::Supervisor>,
+        supervisor: Option<rashomon_nemesis::internal::inject::supervisor::Supervisor>,
     ) {
         self.state().nodes.entry(node).and_modify(|watched| watched.supervisor = supervisor);
     }
@@ -148,8 +140,8 @@ impl Monitor {
         &self,
         node: Node,
         started: Instant,
-    ) -> Option<rashomon_harness::system::Excuse> {
-        use rashomon_harness::system::Excuse;
+    ) -> Option<rashomon_harness::internal::system::command_environment::Excuse> {
+        use rashomon_harness::internal::system::command_environment::Excuse;
         let state = self.state();
         let refused = state.nodes.get(&node)?.supervisor.as_ref().and_then(|it| it.refused_call());
         if let Some(call) = refused.filter(|it| it.explains_failure) {
@@ -436,10 +428,14 @@ mod tests {
     use std::os::unix::process::ExitStatusExt;
     use std::time::Duration;
 
-    use rashomon_checker::verdict::FindingKind;
+    use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
+    use rashomon_nemesis::Node;
+    use rashomon_nemesis::internal::inject::injector::outcome::Outcome;
     use rustix::process::Signal;
 
     use super::*;
+    use crate::cluster::monitor::evidence::exit_finding;
+    use crate::cluster::monitor::rules::ExpectedExit;
 
     const N1: Node = Node(1);
 

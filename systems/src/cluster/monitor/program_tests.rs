@@ -4,10 +4,11 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use rashomon_checker::verdict::FindingKind;
+use rashomon_checker::internal::verdict::finding::FindingKind;
 
 use super::excuse_tests::{Watched, declared_in, store_file_rules};
 use super::*;
+use crate::cluster::monitor::evidence::fatal_report;
 
 fn programs() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/data/failures")

@@ -1,8 +1,9 @@
 //! Keeps a failure that the supervisor caused, by refusing asynchronous I/O, from counting against
 //! the store.
 
-use rashomon_checker::verdict::{Finding, FindingKind};
-use rashomon_nemesis::{Node, RefusedCall};
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
+use rashomon_nemesis::Node;
+use rashomon_nemesis::internal::inject::supervisor::refused_calls::RefusedCall;
 
 /// Explains why `node` could not make `call`, and how to avoid that.
 pub(crate) fn describe_refusal(node: Node, call: RefusedCall) -> String {

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use rashomon_checker::verdict::{Finding, FindingKind};
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 use rashomon_nemesis::Node;
 
 /// Time for which a difference between replicas must stay unchanged before it is reported.
@@ -82,6 +82,8 @@ fn describe_differences(replicas: &BTreeMap<Node, ReplicaProperties>) -> Option<
 
 #[cfg(test)]
 mod tests {
+    use rashomon_nemesis::Node;
+
     use super::*;
 
     /// Feeds a sequence of observations, `seconds` apart, to the replica comparison. Each

@@ -4,8 +4,13 @@ use std::io::Write;
 use std::os::unix::process::ExitStatusExt;
 use std::time::Duration;
 
+use rashomon_checker::internal::verdict::finding::Finding;
+use rashomon_nemesis::internal::inject::injector::outcome::Outcome;
+use rashomon_nemesis::{Action, Node};
+
 use super::restarts::{ExitCause, Needs, Restarts};
 use super::*;
+use crate::cluster::monitor::restarts::RestartPolicy;
 
 const WORKER: Node = Node(1);
 const DATABASE: Node = Node(2);

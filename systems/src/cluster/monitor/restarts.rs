@@ -11,9 +11,10 @@ use std::time::{Duration, Instant};
 use rashomon_nemesis::Node;
 use rustix::process::Signal;
 
+use super::Monitor;
+use super::fault_conditions::{FaultCondition, FaultConditions};
 use super::injected_errors::states;
-use super::rules::{EXIT_CAUSING_CONDITIONS, Failure, Judgement, ends_by};
-use super::{FaultCondition, FaultConditions, Monitor, Pattern};
+use super::rules::{EXIT_CAUSING_CONDITIONS, Failure, Judgement, Pattern, ends_by};
 
 /// Docker's delay before the first restart. It doubles with each restart, up to [`MAX_DELAY`].
 const FIRST_DELAY: Duration = Duration::from_millis(100);

@@ -5,14 +5,15 @@ use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 use std::sync::LazyLock;
 
-use rashomon_harness::logs::fatal::{Fatal, exit_report};
+use rashomon_harness::internal::logs::fatal::Fatal;
+use rashomon_harness::internal::logs::fatal::reason::exit_report;
 use regex::bytes::{Regex, RegexBuilder};
 use rustix::process::Signal;
 use serde::{Deserialize, Deserializer, de::Error as _};
 
-use super::evidence::MatchedLine;
+use super::evidence::{MatchedLine, fatal_report};
+use super::fault_conditions::FaultCondition;
 use super::injected_errors::{reports_error, reports_lack_of_memory};
-use super::{FaultCondition, fatal_report};
 
 /// Patterns that match the first line of a panic or of a fatal runtime error in a Go program.
 #[cfg(target_os = "linux")]
@@ -449,8 +450,8 @@ impl<'de> Deserialize<'de> for Pattern {
 
 #[cfg(test)]
 mod tests {
-    use super::FaultCondition::*;
     use super::*;
+    use crate::cluster::monitor::fault_conditions::FaultCondition::*;
 
     #[test]
     fn an_exit_is_expected_if_all_conditions_of_a_rule_hold() {

@@ -2,9 +2,11 @@
 
 use std::path::Path;
 
-use rashomon_harness::logs::severity::Level;
+use rashomon_harness::internal::logs::severity::Level;
 
-use super::{Pattern, fatal_report, log};
+use super::evidence::fatal_report;
+use super::log;
+use super::rules::Pattern;
 
 /// Maximum number of error lines to quote, and number of lines to quote from the end of the log.
 const QUOTED_LINES: usize = 3;

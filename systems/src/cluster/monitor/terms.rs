@@ -11,8 +11,8 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use rashomon_checker::verdict::{Finding, FindingKind};
-use rashomon_harness::judge::TERM_WENT_BACK;
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
+use rashomon_harness::internal::judge::violation::TERM_WENT_BACK;
 use rashomon_harness::system::Leader;
 use rashomon_nemesis::Node;
 
@@ -144,6 +144,8 @@ impl TermChecker {
 
 #[cfg(test)]
 mod tests {
+    use rashomon_nemesis::Node;
+
     use super::*;
 
     /// Feeds `steps`, a second apart, to the term check, and returns an `e` for each piece of

@@ -7,17 +7,18 @@ use std::path::PathBuf;
 use std::process::ExitStatus;
 use std::time::{Duration, Instant};
 
-use rashomon_checker::verdict::{Finding, FindingKind};
-use rashomon_harness::facts::mark_during_stop;
-use rashomon_harness::system::redaction::reveal_words;
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
+use rashomon_harness::internal::facts::findings::mark_during_stop;
+use rashomon_harness::internal::run_files::redaction::reveal_words;
 use rashomon_nemesis::Node;
 use rustix::process::Signal;
 
-use super::evidence::{MatchedLine, describe_exit, exit_finding, finding_with_log};
+use super::evidence::{MatchedLine, describe_exit, exit_finding, fatal_report, finding_with_log};
+use super::fault_conditions::FaultCondition;
 use super::injected_errors::{declaration, unrecognised_exit};
+use super::log;
 use super::restarts::{ExitCause, Outages, Restarts};
-use super::rules::{EXIT_CAUSING_CONDITIONS, Judgement, ends_by, is_abrupt_end};
-use super::{FaultCondition, Rules, fatal_report, log};
+use super::rules::{EXIT_CAUSING_CONDITIONS, Judgement, Rules, ends_by, is_abrupt_end};
 
 /// Time for which a kill for lack of memory explains a SIGKILL. A large process exits slowly.
 const OOM_KILL_WINDOW: Duration = Duration::from_secs(10);
@@ -61,7 +62,7 @@ pub(super) struct WatchedNode {
     /// The state of the node's restart policy, if it has one.
     pub(super) restarts: Option<Restarts>,
     #[cfg(target_os = "linux")]
-    pub(super) supervisor: Option<rashomon_nemesis::Supervisor>,
+    pub(super) supervisor: Option<rashomon_nemesis::internal::inject::supervisor::Supervisor>,
 }
 
 impl WatchedNode {
@@ -320,9 +321,11 @@ fn apply_waiver(mut finding: Finding, judgement: Judgement) -> Finding {
 mod tests {
     use std::os::unix::process::ExitStatusExt;
 
-    use FindingKind::{Crash, RunFailed};
+    use rashomon_checker::internal::verdict::finding::FindingKind;
+    use rashomon_nemesis::Node;
 
     use super::*;
+    use FindingKind::{Crash, RunFailed};
 
     #[test]
     fn only_sigkill_is_blamed_on_a_machine_that_ran_out_of_memory() {

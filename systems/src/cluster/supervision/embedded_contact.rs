@@ -2,8 +2,8 @@
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use rashomon_harness::system::ContactCounter;
-use rashomon_nemesis::hosts::DataUse;
+use rashomon_harness::internal::system::command_environment::ContactCounter;
+use rashomon_nemesis::internal::inject::hosts::confinement::data_use::DataUse;
 
 #[derive(Debug)]
 pub(super) struct EmbeddedContact(Mutex<DataUse>);

@@ -8,17 +8,28 @@ mod power_loss;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
-use rashomon_checker::verdict::{Finding, FindingKind};
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
+use rashomon_harness::internal::judge::violation::FIRST_START;
+use rashomon_harness::internal::live_run::live::with_causes;
+use rashomon_harness::internal::results::remarks::Remarks;
+use rashomon_harness::internal::run_files::redaction;
+use rashomon_harness::internal::system::command_environment::ContactCounter;
 use rashomon_harness::plan::Plan;
-use rashomon_harness::results::Remarks;
-use rashomon_harness::run::live::with_causes;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_harness::system::{Applied, BoxFuture, ContactCounter, SystemError, Unsuitable};
-use rashomon_nemesis::hosts::{Confinement, DataUse, Hosts, WrittenFiles};
-use rashomon_nemesis::{Action, CrashPoint, Hit, Launch, Node, SeenPoint, Supervisor};
+use rashomon_harness::system::{Applied, BoxFuture, SystemError, Unsuitable};
+use rashomon_nemesis::internal::inject::hosts::Hosts;
+use rashomon_nemesis::internal::inject::hosts::confinement::Confinement;
+use rashomon_nemesis::internal::inject::hosts::confinement::data_use::DataUse;
+use rashomon_nemesis::internal::inject::hosts::written_files::WrittenFiles;
+use rashomon_nemesis::internal::inject::supervisor::Supervisor;
+use rashomon_nemesis::internal::language::fault::crash_point::{CrashPoint, Hit, SeenPoint};
+use rashomon_nemesis::internal::os::process::Launch;
+use rashomon_nemesis::{Action, Node};
 
 use crate::cluster::first_start_crash::FirstStartCrash;
-use crate::cluster::monitor::{self, Monitor, describe_refusal};
+use crate::cluster::monitor::evidence::{fatal_report, finding_with_log};
+use crate::cluster::monitor::refusals::describe_refusal;
+use crate::cluster::monitor::{self, Monitor};
 use embedded_contact::EmbeddedContact;
 use power_loss::PowerLossEvidence;
 
@@ -214,8 +225,7 @@ impl NodeSupervisors {
                 Some(node),
                 Err(error @ (SystemError::NotUp { .. } | SystemError::NotServing { .. })),
             ) => {
-                let finding =
-                    first_start_finding(node, &error).named(rashomon_harness::judge::FIRST_START);
+                let finding = first_start_finding(node, &error).named(FIRST_START);
                 self.findings.get_mut().unwrap_or_else(PoisonError::into_inner).push(finding);
                 Ok(())
             }
@@ -260,7 +270,7 @@ impl NodeSupervisors {
         }
         let mut lines: Vec<String> = points.values().flat_map(serde_json::to_string).collect();
         // A log line or a file's name may hold a secret, and would not be found again without it.
-        lines.retain(|line| rashomon_harness::system::redaction::redact(line) == *line);
+        lines.retain(|line| redaction::redact(line) == *line);
         // The error is ignored: if the run directory is not writable, writing the history has
         // failed too, and that error is reported.
         let _ = std::fs::write(directory.crash_points(), format!("[\n{}\n]\n", lines.join(",\n")));
@@ -308,10 +318,10 @@ fn first_start_finding(crashed: Node, error: &SystemError) -> Finding {
     let cause = format!("after {crashed} crashed during its first start");
     if let SystemError::NotUp { node, log, .. } = error
         && let log = monitor::log::read_end(log, 0)
-        && monitor::fatal_report(&log).is_some()
+        && fatal_report(&log).is_some()
     {
         let message = format!("{cause}, node {node} did not come up");
-        return monitor::finding_with_log(FindingKind::NotRecovered, &message, &log);
+        return finding_with_log(FindingKind::NotRecovered, &message, &log);
     }
     Finding::new(FindingKind::NotRecovered, format!("{cause}, {error}"))
 }

@@ -7,10 +7,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use rashomon_checker::verdict::{Finding, FindingKind};
-use rashomon_harness::facts::{DISCARDED_EARLY_DATA, DISCARDED_NOTHING};
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
+use rashomon_harness::internal::facts::faults::{DISCARDED_EARLY_DATA, DISCARDED_NOTHING};
 use rashomon_harness::system::Applied;
-use rashomon_nemesis::hosts::{Hosts, WrittenFiles};
+use rashomon_nemesis::internal::inject::hosts::Hosts;
+use rashomon_nemesis::internal::inject::hosts::written_files::WrittenFiles;
 use rashomon_nemesis::{Action, Node, Shutdown};
 use sha2::{Digest, Sha256};
 
@@ -214,6 +215,8 @@ fn list(mut files: Vec<String>, limit: usize, separator: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use rashomon_nemesis::Node;
+
     use super::*;
 
     #[test]

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use rashomon_harness::internal::client::race::{RACE, race};
+use rashomon_harness::internal::client::{Endpoint, Endpoints, unknown_action};
 use serde_json::{Value as Json, json};
 use tokio::time::timeout;
 
 use super::log_filler::append_entries;
 use super::{EtcdGateway, PEER_PORT, number, url};
-use crate::client::api::race::{RACE, race};
-use crate::client::api::{Endpoint, Endpoints, unknown_action};
 
 /// Returns the names of the available admin actions. `compact-log` is available only with
 /// frequent snapshots, because otherwise members do not truncate their Raft log soon enough.

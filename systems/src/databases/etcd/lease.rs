@@ -6,8 +6,8 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use rashomon_checker::history::Value;
+use rashomon_harness::embedded::Attempt;
 use rashomon_harness::operation::Operation;
-use rashomon_harness::retry::Attempt;
 use serde_json::json;
 
 use super::{OperationAttempt, number};

@@ -9,7 +9,7 @@ use std::time::Duration;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use rashomon_checker::history::Value;
-use rashomon_harness::retry::Attempt;
+use rashomon_harness::embedded::Attempt;
 use serde_json::{Value as Json, json};
 
 use super::{OperationAttempt, STATUS_TIMEOUT, decode_stored_value};

@@ -10,14 +10,14 @@ use std::time::Duration;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use rashomon_checker::history::Value;
-use rashomon_harness::retry::Attempt;
+use rashomon_harness::embedded::Attempt;
+use rashomon_harness::internal::client::TIMEOUT;
 use rashomon_nemesis::Node;
 use serde_json::{Value as Json, json};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::watch::{ALL_KEYS, compaction_revision, events_of_message, parse_stream, revision};
 use super::{OperationAttempt, number, transport_error};
-use crate::client::api::TIMEOUT;
 use crate::databases::stress_settings;
 
 /// Time for which one operation reads from the watch stream.

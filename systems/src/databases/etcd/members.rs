@@ -12,14 +12,18 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use std::{fs, io};
 
-use rashomon_harness::run::orders::{Reply, Task};
+use rashomon_harness::internal::client::{DatabaseApi, Endpoint, Endpoints};
+use rashomon_harness::internal::run::orders::{Reply, Task};
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_nemesis::{Launch, Node};
+use rashomon_nemesis::Node;
+use rashomon_nemesis::internal::os::process::Launch;
 use serde_json::{Value as Json, json};
 
-use super::{EtcdGateway, PEER_PORT, Version, merge_config, settings, url};
-use crate::client::api::{DatabaseApi, Endpoint, Endpoints};
-use crate::cluster::managed_cluster::{self, MembershipRequest, MembershipResult};
+use super::config::merge_config;
+use super::version::Version;
+use super::{EtcdGateway, PEER_PORT, settings, url};
+use crate::cluster::managed_cluster;
+use crate::cluster::managed_cluster::database::{MembershipRequest, MembershipResult};
 use crate::databases::config_file::Configuration;
 
 /// Timeout of a membership request.

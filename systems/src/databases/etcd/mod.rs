@@ -28,39 +28,46 @@ use std::time::{Duration, Instant};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use rashomon_checker::consistency::MISMATCH;
 use rashomon_checker::history::Value;
-use rashomon_checker::transactions::{Isolation, Level, Order};
-use rashomon_checker::verdict::Finding;
-use rashomon_harness::guarantees::Guarantees;
-use rashomon_harness::judge::Caveat;
+use rashomon_checker::internal::consistency::objects::MISMATCH;
+use rashomon_checker::internal::transactions::level::{Isolation, Order};
+use rashomon_checker::internal::verdict::finding::Finding;
+use rashomon_checker::verdict::{Guarantees, Level};
+use rashomon_harness::embedded::Attempt;
+use rashomon_harness::internal::client::connection::Connection;
+use rashomon_harness::internal::client::status::StatusResult;
+use rashomon_harness::internal::client::{
+    DatabaseApi, Endpoint, Endpoints, TIMEOUT, guarantees_for_cluster_size,
+};
+use rashomon_harness::internal::judge::caveat::Caveat;
+use rashomon_harness::internal::run_files::inputs::Inputs;
+use rashomon_harness::internal::run_files::transcript;
+use rashomon_harness::internal::system::properties::Properties;
+use rashomon_harness::internal::system::variation::Variation;
+use rashomon_harness::internal::workload::{LOCKS, LONG_WATCHES};
 use rashomon_harness::operation::Operation;
 use rashomon_harness::plan::Plan;
-use rashomon_harness::retry::Attempt;
-use rashomon_harness::run::inputs::Inputs;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_harness::system::{
-    BoxFuture, Cluster, Profile, Properties, System, SystemError, Unsuitable, Variation, transcript,
-};
-use rashomon_harness::workload::{LOCKS, LONG_WATCHES};
-use rashomon_nemesis::shortage::Shortage;
-use rashomon_nemesis::{FaultKind, FaultKinds, Launch, Node, Tool};
+use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
+use rashomon_nemesis::internal::os::process::Launch;
+use rashomon_nemesis::internal::os::shortage::Shortage;
+use rashomon_nemesis::internal::os::tool::Tool;
+use rashomon_nemesis::{FaultKind, FaultKinds, Node};
 use serde_json::{Value as Json, json};
 use tokio::sync::Mutex;
 
-use crate::SystemEntry;
-use crate::client::api::{
-    Connection, DatabaseApi, Endpoint, Endpoints, StatusResult, TIMEOUT,
-    guarantees_for_cluster_size,
-};
 use crate::client::optimistic_transaction::OptimisticTransaction;
-use crate::cluster::managed_cluster::{self, Database, ManagedCluster, MembershipResult};
-use crate::cluster::monitor::{DataLossFault, GO_PANIC_PATTERNS, ReplicaProperties, Rules};
+use crate::cluster::managed_cluster::database::{Database, MembershipRequest, MembershipResult};
+use crate::cluster::managed_cluster::{self, ManagedCluster};
+use crate::cluster::monitor::DataLossFault;
+use crate::cluster::monitor::replicas::ReplicaProperties;
+use crate::cluster::monitor::rules::{GO_PANIC_PATTERNS, Rules};
 use crate::cluster::upgrade::{self, Upgrade};
 use crate::databases::binary::{self, Binary, CommonSettings};
 use crate::databases::config_file::Configuration;
 use crate::databases::stress_settings::{Padding, Stress};
 use crate::databases::varied_settings::Chosen;
+use crate::registry::SystemEntry;
 use config::{ELECTION_TICKS, TUNING, merge_config};
 use long_lived_watch::LongLivedWatch;
 use replica::RevisionChecker;
@@ -398,7 +405,7 @@ impl Database for EtcdGateway {
 
     fn change_members(
         &self,
-        request: managed_cluster::MembershipRequest,
+        request: MembershipRequest,
         directory: &RunDir,
     ) -> BoxFuture<'static, MembershipResult> {
         let (gateway, directory) = (self.clone(), directory.clone());

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use rashomon_harness::internal::client::Endpoint;
 use serde_json::{Value as Json, json};
 
 use super::EtcdGateway;
-use crate::client::api::Endpoint;
 
 /// The byte 255 in Base64. Scratch keys start with it, and the watches of workloads end before it.
 /// No key of a workload has this byte, because those are UTF-8.

@@ -5,14 +5,15 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use rashomon_checker::verdict::{Finding, FindingKind};
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
+use rashomon_harness::internal::client::status::{NotServing, StatusResult};
+use rashomon_harness::internal::client::{Endpoint, NodeStatus};
 use rashomon_nemesis::Node;
 use serde_json::{Value as Json, json};
 
 use super::watch::ALL_KEYS;
 use super::{EtcdGateway, STATUS_TIMEOUT, number};
-use crate::client::api::{Endpoint, NodeStatus, NotServing, StatusResult};
-use crate::cluster::monitor::ReplicaProperties;
+use crate::cluster::monitor::replicas::ReplicaProperties;
 
 /// Timeout for a member to list or hash its keys.
 const SCAN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -176,6 +177,8 @@ fn has_local_read(request: &Json) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use rashomon_nemesis::Node;
+
     use super::*;
 
     fn at(revision: i64) -> Json {

@@ -8,7 +8,7 @@ use base64::engine::general_purpose::STANDARD;
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
-use rashomon_harness::retry::Attempt;
+use rashomon_harness::embedded::Attempt;
 use serde_json::{Value as Json, json};
 
 use super::OperationAttempt;

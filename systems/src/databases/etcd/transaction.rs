@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use rashomon_checker::history::Value;
-use rashomon_harness::retry::Attempt;
+use rashomon_harness::embedded::Attempt;
 use serde_json::{Value as Json, json};
 
 use super::{OperationAttempt, decode_stored_value};

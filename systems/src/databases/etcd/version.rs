@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use rashomon_nemesis::runner;
+use rashomon_nemesis::internal::os::runner;
 
-use super::TUNING;
+use super::config::TUNING;
 use crate::databases::binary::VERSION_TIMEOUT;
 
 /// Returns whether the etcd binary `program` accepts `flag`. This runs the binary with the flag,

@@ -6,8 +6,8 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use rand::RngExt;
 use rashomon_checker::history::Value;
+use rashomon_harness::embedded::Attempt;
 use rashomon_harness::operation::Operation;
-use rashomon_harness::retry::Attempt;
 use serde_json::{Value as Json, json};
 
 use super::race::SCRATCH_START;

@@ -2,12 +2,12 @@
 
 use std::net::SocketAddr;
 
-use rashomon_harness::system::transcript;
+use rashomon_harness::internal::client::race::{RACE, race};
+use rashomon_harness::internal::client::{Endpoint, Endpoints, unknown_action};
+use rashomon_harness::internal::run_files::transcript;
 
 use super::schema;
 use super::session::Session;
-use crate::client::api::race::{RACE, race};
-use crate::client::api::{Endpoint, Endpoints, unknown_action};
 use crate::client::sql::dialect::statements;
 use crate::client::sql::{Session as _, names, row};
 use crate::databases::binary::CommonSettings;

@@ -20,30 +20,33 @@ use std::str::FromStr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use rashomon_checker::transactions::{Isolation, Level, Order};
-use rashomon_harness::guarantees::Guarantees;
-use rashomon_harness::judge::Caveat;
+use rashomon_checker::internal::transactions::level::{Isolation, Order};
+use rashomon_checker::verdict::{Guarantees, Level};
+use rashomon_harness::embedded::Attempt;
+use rashomon_harness::internal::client::connection::{Connection, SessionKind};
+use rashomon_harness::internal::client::status::{NotServing, StatusResult, answer_within};
+use rashomon_harness::internal::client::{DatabaseApi, Endpoint, Endpoints, NodeStatus};
+use rashomon_harness::internal::judge::caveat::Caveat;
+use rashomon_harness::internal::run_files::inputs::Inputs;
+use rashomon_harness::internal::run_files::transcript;
+use rashomon_harness::internal::system::variation::Variation;
 use rashomon_harness::operation::Operation;
 use rashomon_harness::plan::Plan;
-use rashomon_harness::retry::Attempt;
-use rashomon_harness::run::inputs::Inputs;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_harness::system::{
-    BoxFuture, Cluster, Profile, System, SystemError, Unsuitable, Variation, transcript,
-};
-use rashomon_nemesis::{Launch, Node, Tool};
+use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
+use rashomon_nemesis::Node;
+use rashomon_nemesis::internal::os::process::Launch;
+use rashomon_nemesis::internal::os::tool::Tool;
 
-use crate::SystemEntry;
-use crate::client::api::{
-    Connection, DatabaseApi, Endpoint, Endpoints, NodeStatus, NotServing, StatusResult,
-    answer_within, check_table,
-};
+use crate::client::api::check_table;
 use crate::client::sql::{Session as _, SqlClient, SqlOptions};
-use crate::cluster::managed_cluster::{self, Database, ManagedCluster};
-use crate::cluster::monitor::{ExpectedExit, Rules};
+use crate::cluster::managed_cluster::database::Database;
+use crate::cluster::managed_cluster::{self, ManagedCluster};
+use crate::cluster::monitor::rules::{ExpectedExit, Rules};
 use crate::databases::binary::{self, Binary, CommonSettings};
 use crate::databases::config_file::Configuration;
 use crate::databases::stress_settings::{Padding, Stress};
+use crate::registry::SystemEntry;
 use session::Session;
 use settings::TUNING;
 
@@ -518,7 +521,7 @@ impl DatabaseApi for Galera {
 }
 
 impl Connection for SqlClient<Session> {
-    fn session(&mut self, endpoint: Endpoint) -> crate::client::api::SessionKind {
+    fn session(&mut self, endpoint: Endpoint) -> SessionKind {
         self.only_session(endpoint.address)
     }
 

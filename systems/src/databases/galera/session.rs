@@ -4,8 +4,8 @@ use std::net::SocketAddr;
 
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error, Opts, OptsBuilder, Params, Row, Value};
-use rashomon_harness::system::transcript;
-use rashomon_nemesis::shortage::Shortage;
+use rashomon_harness::internal::run_files::transcript;
+use rashomon_nemesis::internal::os::shortage::Shortage;
 
 use super::schema::CREATE_TABLE;
 use crate::client::sql::dialect::{Dialect, Preparation};

@@ -5,13 +5,13 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use async_nats::Client;
 use futures_util::StreamExt;
 use rand::RngExt;
-use rashomon_harness::system::transcript;
+use rashomon_harness::internal::client::race::{RACE, race};
+use rashomon_harness::internal::client::{Endpoint, Endpoints, unknown_action};
+use rashomon_harness::internal::run_files::transcript;
 use serde_json::{Value as Json, json};
 
 use super::client::{self, connect, encode};
 use super::{NatsCluster, log};
-use crate::client::api::race::{RACE, race};
-use crate::client::api::{Endpoint, Endpoints, unknown_action};
 use crate::databases::stress_settings;
 
 pub(super) const ADMIN_ACTIONS: [&str; 11] = [

@@ -18,17 +18,21 @@ use async_nats::{
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use rashomon_checker::history::Value;
+use rashomon_harness::embedded::Attempt;
+use rashomon_harness::internal::client::connection::Connection;
+use rashomon_harness::internal::client::{
+    Endpoint, TIMEOUT, cas_mismatch, outcome_without_response,
+};
+use rashomon_harness::internal::run::final_readers::FINAL_READERS;
+use rashomon_harness::internal::run_files::transcript;
 use rashomon_harness::operation::Operation;
-use rashomon_harness::retry::Attempt;
-use rashomon_harness::run::FINAL_READERS;
-use rashomon_harness::system::{BoxFuture, transcript};
-use rashomon_nemesis::shortage::Shortage;
+use rashomon_harness::system::BoxFuture;
+use rashomon_nemesis::internal::os::shortage::Shortage;
 use serde::Serialize;
 use serde_json::{Value as Json, json};
 
 use super::consumer::Consumer;
 use super::requests::Choices;
-use crate::client::api::{Connection, Endpoint, TIMEOUT, cas_mismatch, outcome_without_response};
 use crate::client::optimistic_transaction::{KeyValues, OptimisticTransaction};
 use crate::databases::stress_settings::Padding;
 

@@ -1,12 +1,12 @@
 //! Builds a NATS server's configuration file from the user's file, with the node names, addresses
 //! and data directory of the test cluster.
 
+use rashomon_harness::internal::client::Endpoints;
 use rashomon_nemesis::Node;
-use rashomon_nemesis::parse_duration;
+use rashomon_nemesis::internal::language::duration::parse_duration;
 
 use super::settings::{self, CLUSTER, JETSTREAM};
 use super::{CLIENT_PORT, MONITOR_PORT, ROUTE_PORT};
-use crate::client::api::Endpoints;
 use crate::databases::varied_settings::{Chosen, SERVER};
 
 /// The settings that are removed from the user's configuration, because Rashomon controls them:
@@ -188,6 +188,9 @@ fn split_entries(body: &str) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
+    use rashomon_harness::internal::client::Endpoint;
+    use rashomon_nemesis::Node;
+
     use super::*;
 
     #[test]
@@ -230,8 +233,7 @@ mod tests {
     fn chosen_settings_are_added_to_their_blocks() {
         let text = "nats:cipher=aes,ping_interval=250ms,cluster.pool_size=1,stream.first_seq=2";
         let chosen = text.parse::<super::super::Nats>().unwrap().common.chosen;
-        let endpoint =
-            crate::client::api::Endpoint { node: Node(1), address: ([10, 0, 0, 1], 1).into() };
+        let endpoint = Endpoint { node: Node(1), address: ([10, 0, 0, 1], 1).into() };
         let user_config = Some("jetstream { max_mem: 1G }");
         let config = node_config(Node(1), &[endpoint; 2].into(), user_config, None, &chosen);
         let jetstream = "{\nmax_mem: 1G\ncipher: aes\nkey: rashomon\n}\nping_interval: \"250ms\"\n";
@@ -241,8 +243,7 @@ mod tests {
 
     #[test]
     fn intervals_and_deadlines_stay_in_real_time_when_timers_are_sped_up() {
-        let endpoint =
-            crate::client::api::Endpoint { node: Node(1), address: ([10, 0, 0, 1], 1).into() };
+        let endpoint = Endpoint { node: Node(1), address: ([10, 0, 0, 1], 1).into() };
         for (setting, interval, name, expected) in [
             ("ping_interval=300ms", None, "ping_interval", "\"1500ms\""),
             ("write_deadline=50ms", None, "write_deadline", "\"250ms\""),

@@ -11,7 +11,7 @@ use async_nats::Subscriber;
 use futures_util::StreamExt;
 use rand::RngExt;
 use rand::seq::IndexedRandom;
-use rashomon_harness::system::transcript;
+use rashomon_harness::internal::run_files::transcript;
 use serde_json::json;
 
 use super::admin::request;

@@ -27,29 +27,36 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
-use rashomon_checker::transactions::{Isolation, Level, Order};
-use rashomon_harness::guarantees::Guarantees;
-use rashomon_harness::judge::{Caveat, Trigger};
-use rashomon_harness::plan::Plan;
-use rashomon_harness::run::inputs::Inputs;
-use rashomon_harness::run::run_dir::RunDir;
-use rashomon_harness::system::{
-    BoxFuture, Cluster, Profile, Properties, System, SystemError, Unsuitable, Variation,
+use rashomon_checker::internal::transactions::level::{Isolation, Order};
+use rashomon_checker::verdict::{Guarantees, Level};
+use rashomon_harness::internal::client::connection::Connection;
+use rashomon_harness::internal::client::status::{NotServing, StatusResult};
+use rashomon_harness::internal::client::{
+    DatabaseApi, Endpoint, Endpoints, NodeStatus, guarantees_for_cluster_size,
 };
-use rashomon_nemesis::{Launch, Node, ProcessClock, Tool};
+use rashomon_harness::internal::judge::caveat::{Caveat, Trigger};
+use rashomon_harness::internal::run_files::inputs::Inputs;
+use rashomon_harness::internal::system::properties::Properties;
+use rashomon_harness::internal::system::variation::Variation;
+use rashomon_harness::plan::Plan;
+use rashomon_harness::run::run_dir::RunDir;
+use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
+use rashomon_nemesis::Node;
+use rashomon_nemesis::internal::inject::clock::ProcessClock;
+use rashomon_nemesis::internal::os::process::Launch;
+use rashomon_nemesis::internal::os::tool::Tool;
 use serde_json::Value as Json;
 
-use crate::SystemEntry;
-use crate::client::api::{
-    Connection, DatabaseApi, Endpoint, Endpoints, NodeStatus, NotServing, StatusResult,
-    guarantees_for_cluster_size,
-};
-use crate::cluster::managed_cluster::{self, Database, ManagedCluster};
-use crate::cluster::monitor::{DataLossFault, GO_PANIC_PATTERNS, ReplicaProperties, Rules};
+use crate::cluster::managed_cluster::database::Database;
+use crate::cluster::managed_cluster::{self, ManagedCluster};
+use crate::cluster::monitor::DataLossFault;
+use crate::cluster::monitor::replicas::ReplicaProperties;
+use crate::cluster::monitor::rules::{GO_PANIC_PATTERNS, Rules};
 use crate::cluster::upgrade::{self, Upgrade};
 use crate::databases::binary::{self, Binary, CommonSettings};
 use crate::databases::config_file::Configuration;
 use crate::databases::stress_settings::{Padding, Stress};
+use crate::registry::SystemEntry;
 use client::NatsConnection;
 use replica_changes::StreamReplicas;
 use requests::Choices;
@@ -647,6 +654,8 @@ fn is_stream_leader(node: Node, cluster: &Json) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use rashomon_nemesis::Node;
+    use rashomon_nemesis::internal::inject::clock::ProcessClock;
     use serde_json::json;
 
     use super::*;

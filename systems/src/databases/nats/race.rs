@@ -2,12 +2,12 @@
 //! consumers and unused subjects of the workload's stream.
 
 use rand::RngExt;
+use rashomon_harness::internal::client::Endpoint;
 use serde_json::{Value as Json, json};
 
 use super::NatsCluster;
 use super::admin::{pull_and_acknowledge, request, scratch_subject};
 use super::client::connect;
-use crate::client::api::Endpoint;
 use crate::databases::stress_settings;
 
 /// The requests for each kind of object. Those in capitals are subjects of JetStream's API.

@@ -8,13 +8,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use async_nats::Client;
+use rashomon_harness::internal::client::Endpoints;
 use rashomon_nemesis::Node;
 use serde_json::{Value as Json, json};
 use tokio::sync::Mutex;
 
 use super::admin::call_stream_api;
 use super::client::connect;
-use crate::client::api::Endpoints;
 
 /// Time to wait for a change of replicas to appear in the stream's state. A removed replica also
 /// stays removed for this long.

@@ -10,12 +10,12 @@ use std::time::Duration;
 
 use async_nats::connection::State;
 use futures_util::StreamExt;
+use rashomon_harness::internal::client::Endpoint;
 use serde_json::{Value as Json, json};
 use tokio::time::timeout;
 
 use super::admin::request;
 use super::client::connect;
-use crate::client::api::Endpoint;
 
 /// Limits on the message count and size of a stream whose contents are compared. Delivery has no
 /// flow control, so the stream must fit the buffers of server and client.

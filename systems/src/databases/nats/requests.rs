@@ -2,8 +2,8 @@
 
 use async_nats::{HeaderMap, Request};
 use rand::RngExt;
+use rashomon_harness::internal::run_files::transcript;
 use rashomon_harness::plan::Plan;
-use rashomon_harness::system::transcript;
 use rashomon_nemesis::FaultKind;
 use serde_json::Value as Json;
 

@@ -3,21 +3,21 @@
 
 use std::time::{Duration, Instant};
 
+use rashomon_harness::embedded::Attempt;
+use rashomon_harness::internal::client::connection::{Connection, SessionKind};
+use rashomon_harness::internal::client::race::RACE;
+use rashomon_harness::internal::client::status::{NotServing, StatusResult};
+use rashomon_harness::internal::client::{DatabaseApi, Endpoint, Endpoints, NodeStatus};
 use rashomon_harness::operation::Operation;
-use rashomon_harness::retry::Attempt;
 use rashomon_harness::system::{BoxFuture, SystemError};
 use rashomon_nemesis::Node;
 use serde_json::Value as Json;
 
 use super::{PatroniCluster, REST_PORT};
-use crate::client::api::race::RACE;
-use crate::client::api::{
-    Connection, DatabaseApi, Endpoint, Endpoints, NodeStatus, NotServing, SessionKind,
-    StatusResult, check_table,
-};
+use crate::client::api::check_table;
 use crate::client::sql::SqlClient;
-use crate::databases::postgres::session::Session;
-use crate::databases::postgres::{admin, session};
+use crate::databases::postgres::admin;
+use crate::databases::postgres::session::{self, Session};
 
 /// Timeout of a request to Patroni's REST API.
 const REST_TIMEOUT: Duration = Duration::from_secs(2);

@@ -18,28 +18,30 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rashomon_checker::consistency::{Clocks, Guarantee};
-use rashomon_harness::guarantees::Guarantees;
-use rashomon_harness::judge::{Caveat, Trigger};
+use rashomon_checker::verdict::Guarantees;
+use rashomon_harness::internal::client::{Endpoint, Endpoints};
+use rashomon_harness::internal::judge::caveat::{Caveat, Trigger};
+use rashomon_harness::internal::run_files::inputs::Inputs;
+use rashomon_harness::internal::system::variation::Variation;
 use rashomon_harness::plan::Plan;
-use rashomon_harness::run::inputs::Inputs;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_harness::system::{
-    BoxFuture, Cluster, Profile, System, SystemError, Unsuitable, Variation,
-};
-use rashomon_nemesis::{FaultKind, FaultKinds, Launch, Node, Tool};
+use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
+use rashomon_nemesis::internal::os::process::Launch;
+use rashomon_nemesis::internal::os::tool::Tool;
+use rashomon_nemesis::{FaultKind, FaultKinds, Node};
 use serde_json::{Map, Value as Json, json};
 
-use crate::SystemEntry;
-use crate::client::api::{Endpoint, Endpoints};
 use crate::client::sql::SqlOptions;
-use crate::cluster::managed_cluster::{self, Database, ManagedCluster};
-use crate::cluster::monitor::{ExpectedExit, Rules};
+use crate::cluster::managed_cluster::database::Database;
+use crate::cluster::managed_cluster::{self, ManagedCluster};
+use crate::cluster::monitor::rules::{ExpectedExit, Rules};
 use crate::databases::binary::{self, Binary, CommonSettings};
 use crate::databases::config_file::Configuration;
 use crate::databases::postgres::settings::REPLICATED_TUNING;
 use crate::databases::stress_settings::Stress;
 use crate::databases::varied_settings::{Setting, Table};
 use crate::databases::{etcd, postgres};
+use crate::registry::SystemEntry;
 
 /// The registry entry for Patroni.
 pub(crate) const PATRONI: SystemEntry = SystemEntry {

@@ -5,12 +5,12 @@
 
 use std::net::SocketAddr;
 
+use rashomon_harness::internal::client::race::{RACE, race};
+use rashomon_harness::internal::client::{Endpoint, unknown_action};
 use tokio_postgres::config::TargetSessionAttrs;
 
 use super::schema::{Schema, insert_filler};
 use super::session::Session;
-use crate::client::api::race::{RACE, race};
-use crate::client::api::{Endpoint, unknown_action};
 use crate::client::sql::dialect::statements;
 use crate::client::sql::{Session as _, names, row};
 use crate::databases::binary::CommonSettings;

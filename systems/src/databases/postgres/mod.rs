@@ -17,29 +17,33 @@ use std::str::FromStr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use rashomon_checker::transactions::{Isolation, Level, Order};
-use rashomon_harness::guarantees::Guarantees;
+use rashomon_checker::internal::common::sort;
+use rashomon_checker::internal::transactions::level::{Isolation, Order};
+use rashomon_checker::verdict::{Guarantees, Level};
+use rashomon_harness::embedded::Attempt;
+use rashomon_harness::internal::client::connection::{Connection, SessionKind};
+use rashomon_harness::internal::client::status::{StatusResult, answer_within};
+use rashomon_harness::internal::client::{DatabaseApi, Endpoint, Endpoints, NodeStatus};
+use rashomon_harness::internal::run_files::inputs::Inputs;
+use rashomon_harness::internal::run_files::transcript::note_setup;
+use rashomon_harness::internal::system::variation::Variation;
 use rashomon_harness::operation::Operation;
 use rashomon_harness::plan::Plan;
-use rashomon_harness::retry::Attempt;
-use rashomon_harness::run::inputs::Inputs;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_harness::system::{
-    BoxFuture, Cluster, Profile, System, SystemError, Unsuitable, Variation,
-};
-use rashomon_nemesis::{FaultKind, FaultKinds, Launch, Node, Tool};
+use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
+use rashomon_nemesis::internal::os::process::Launch;
+use rashomon_nemesis::internal::os::tool::Tool;
+use rashomon_nemesis::{FaultKind, FaultKinds, Node};
 
-use crate::SystemEntry;
-use crate::client::api::{
-    Connection, DatabaseApi, Endpoint, Endpoints, NodeStatus, StatusResult, answer_within,
-    check_table,
-};
+use crate::client::api::check_table;
 use crate::client::sql::{Session as _, SqlClient, SqlOptions};
-use crate::cluster::managed_cluster::{self, Database, ManagedCluster};
-use crate::cluster::monitor::Rules;
+use crate::cluster::managed_cluster::database::Database;
+use crate::cluster::managed_cluster::{self, ManagedCluster};
+use crate::cluster::monitor::rules::Rules;
 use crate::databases::binary::{self, Binary, CommonSettings};
 use crate::databases::config_file::Configuration;
 use crate::databases::stress_settings::Stress;
+use crate::registry::SystemEntry;
 use session::Session;
 use settings::TUNING;
 
@@ -77,7 +81,7 @@ pub(crate) fn level(setting: &str) -> Option<&'static str> {
 /// Records for bug reports that the clients' transactions run at `level`.
 pub(crate) fn note_level(level: &str) {
     let level = level.replace('-', " ");
-    rashomon_harness::system::transcript::note_setup(format_args!(
+    note_setup(format_args!(
         "SET default_transaction_isolation = '{level}';  -- as an option of each connection"
     ));
 }
@@ -222,7 +226,7 @@ pub(crate) fn debian_bin_dirs() -> Vec<PathBuf> {
     let dirs = std::fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
     let mut dirs: Vec<PathBuf> = dirs.map(|entry| entry.path().join("bin")).collect();
     let number = |dir: &PathBuf| dir.parent()?.file_name()?.to_str()?.parse::<u32>().ok();
-    rashomon_checker::sort::by(&mut dirs, |dir| std::cmp::Reverse(number(dir)));
+    sort::by(&mut dirs, |dir| std::cmp::Reverse(number(dir)));
     dirs
 }
 
@@ -420,7 +424,7 @@ impl DatabaseApi for Server {
 }
 
 impl Connection for SqlClient<Session> {
-    fn session(&mut self, endpoint: Endpoint) -> crate::client::api::SessionKind {
+    fn session(&mut self, endpoint: Endpoint) -> SessionKind {
         self.only_session(endpoint.address)
     }
 

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use rashomon_harness::run::live::with_causes;
-use rashomon_harness::system::{SystemError, transcript};
-use rashomon_nemesis::shortage::Shortage;
+use rashomon_harness::internal::live_run::live::with_causes;
+use rashomon_harness::internal::run_files::transcript;
+use rashomon_harness::system::SystemError;
+use rashomon_nemesis::internal::os::shortage::Shortage;
 use tokio_postgres::config::TargetSessionAttrs;
 use tokio_postgres::error::{Severity, SqlState};
 use tokio_postgres::tls::MakeTlsConnect;

@@ -1,6 +1,8 @@
 //! The settings of PostgreSQL that can vary without weakening its guarantees (postgresql.org,
 //! "Server Configuration").
 
+use rashomon_nemesis::internal::os::runner::run_blocking;
+
 use super::{SERVER_BINARY, schema};
 use crate::client::sql::TWO_PHASE;
 use crate::databases::binary::{self, CommonSettings};
@@ -124,8 +126,7 @@ pub(crate) const REPLICATED_TUNING: Table =
 
 fn major_version(program: &std::path::Path) -> Option<u32> {
     let mut command = tokio::process::Command::new(program);
-    let output =
-        rashomon_nemesis::runner::run_blocking(command.arg("--version"), binary::VERSION_TIMEOUT);
+    let output = run_blocking(command.arg("--version"), binary::VERSION_TIMEOUT);
     let output = String::from_utf8(output.ok()?).ok()?;
     output.split(|it: char| !it.is_ascii_digit()).find_map(|it| it.parse().ok())
 }

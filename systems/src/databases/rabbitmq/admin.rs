@@ -4,11 +4,10 @@
 use std::io;
 use std::net::SocketAddr;
 
-use rashomon_harness::system::transcript;
+use rashomon_harness::internal::client::unknown_action;
+use rashomon_harness::internal::run_files::transcript;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-
-use crate::client::api::unknown_action;
 
 /// Erlang code that serves admin actions. Each server evaluates it at startup, after `status.erl`.
 pub(super) const SCRIPT: &str = include_str!("admin.erl");

@@ -26,13 +26,15 @@ use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 use rashomon_checker::history::Value;
+use rashomon_harness::embedded::Attempt;
+use rashomon_harness::internal::client::connection::Connection;
+use rashomon_harness::internal::client::{Endpoint, Endpoints, TIMEOUT, outcome_without_response};
+use rashomon_harness::internal::run_files::transcript;
 use rashomon_harness::operation::Operation;
-use rashomon_harness::retry::Attempt;
-use rashomon_harness::system::{BoxFuture, transcript};
+use rashomon_harness::system::BoxFuture;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use super::{QUEUE, status};
-use crate::client::api::{Connection, Endpoint, Endpoints, TIMEOUT, outcome_without_response};
 use crate::client::pending_connections::PendingConnections;
 use crate::databases::stress_settings::{self, Padding};
 

@@ -22,25 +22,30 @@ use std::time::{Duration, Instant};
 
 use amqprs::{FieldTable, FieldValue};
 use rashomon_checker::consistency::{Clocks, Guarantee};
-use rashomon_harness::guarantees::Guarantees;
-use rashomon_harness::judge::{Caveat, Trigger};
+use rashomon_checker::verdict::Guarantees;
+use rashomon_harness::internal::client::connection::Connection;
+use rashomon_harness::internal::client::race::{RACE, race};
+use rashomon_harness::internal::client::status::StatusResult;
+use rashomon_harness::internal::client::{DatabaseApi, Endpoint, Endpoints};
+use rashomon_harness::internal::judge::caveat::{Caveat, Trigger};
+use rashomon_harness::internal::run_files::inputs::Inputs;
+use rashomon_harness::internal::system::properties::Properties;
+use rashomon_harness::internal::system::variation::Variation;
 use rashomon_harness::plan::Plan;
-use rashomon_harness::run::inputs::Inputs;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_harness::system::{
-    BoxFuture, Cluster, Profile, Properties, System, SystemError, Unsuitable, Variation,
-};
-use rashomon_nemesis::{Launch, Node, Tool};
+use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
+use rashomon_nemesis::Node;
+use rashomon_nemesis::internal::os::process::Launch;
+use rashomon_nemesis::internal::os::tool::Tool;
 
-use crate::SystemEntry;
-use crate::client::api::race::{RACE, race};
-use crate::client::api::{Connection, DatabaseApi, Endpoint, Endpoints, StatusResult};
-use crate::cluster::managed_cluster::{self, Database, ManagedCluster};
-use crate::cluster::monitor::{ExpectedExit, Rules};
+use crate::cluster::managed_cluster::database::Database;
+use crate::cluster::managed_cluster::{self, ManagedCluster};
+use crate::cluster::monitor::rules::{ExpectedExit, Rules};
 use crate::databases::binary::{self, Binary, CommonSettings};
 use crate::databases::config_file::Configuration;
 use crate::databases::stress_settings::{Padding, Stress};
 use crate::databases::varied_settings::{Chosen, SERVER};
+use crate::registry::SystemEntry;
 use client::{ClientOptions, DrainedMessages, RabbitConnection};
 use settings::TUNING;
 use version::Version;
@@ -524,6 +529,10 @@ impl DatabaseApi for RabbitCluster {
 
 #[cfg(test)]
 mod tests {
+    use rashomon_checker::consistency::Guarantee;
+    use rashomon_harness::internal::client::{Endpoint, Endpoints};
+    use rashomon_nemesis::Node;
+
     use super::*;
 
     #[test]

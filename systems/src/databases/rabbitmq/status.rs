@@ -4,12 +4,10 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use rashomon_harness::internal::client::status::{NotServing, StatusResult, answer_within};
+use rashomon_harness::internal::client::{Endpoint, Endpoints, NodeStatus};
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
-
-use crate::client::api::{
-    Endpoint, Endpoints, NodeStatus, NotServing, StatusResult, answer_within,
-};
 
 /// Erlang code that serves status queries. Each server evaluates it at startup.
 pub(super) const SCRIPT: &str = include_str!("status.erl");
@@ -85,6 +83,8 @@ fn parse(text: &str) -> Option<Status> {
 
 #[cfg(test)]
 mod tests {
+    use rashomon_harness::internal::client::NodeStatus;
+
     use super::*;
 
     #[test]

@@ -1,13 +1,13 @@
 //! Administrative actions of Redis.
 
 use rand::RngExt;
+use rashomon_harness::internal::client::race::{RACE, race};
+use rashomon_harness::internal::client::{Endpoint, Endpoints, unknown_action};
 use redis::cmd;
 
 use super::Redis;
 use super::client::RedisConnection;
 use super::commands::{command, expand};
-use crate::client::api::race::{RACE, race};
-use crate::client::api::{Endpoint, Endpoints, unknown_action};
 use crate::databases::stress_settings;
 
 pub(super) const ADMIN_ACTIONS: [&str; 5] =

@@ -9,19 +9,22 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use rashomon_checker::history::Value;
+use rashomon_checker::internal::common::text;
+use rashomon_harness::embedded::Attempt;
+use rashomon_harness::internal::client::connection::Connection;
+use rashomon_harness::internal::client::status::{NotServing, StatusResult, answer_within};
+use rashomon_harness::internal::client::{
+    DatabaseApi, Endpoint, Endpoints, NodeStatus, TIMEOUT, cas_mismatch, outcome_without_response,
+};
+use rashomon_harness::internal::run_files::transcript;
 use rashomon_harness::operation::Operation;
-use rashomon_harness::retry::Attempt;
-use rashomon_harness::system::{BoxFuture, SystemError, transcript};
+use rashomon_harness::system::{BoxFuture, SystemError};
 use rashomon_nemesis::Node;
-use rashomon_nemesis::shortage::Shortage;
+use rashomon_nemesis::internal::os::shortage::Shortage;
 use redis::aio::MultiplexedConnection;
 use redis::{Client, Cmd, FromRedisValue, RedisError, cmd};
 
 use super::{Redis, SENTINEL_PORT, SERVER_PORT};
-use crate::client::api::{
-    Connection, DatabaseApi, Endpoint, Endpoints, NodeStatus, NotServing, StatusResult, TIMEOUT,
-    answer_within, cas_mismatch, outcome_without_response,
-};
 use crate::client::optimistic_transaction::{KeyValues, OptimisticTransaction};
 use crate::databases::stress_settings::Padding;
 
@@ -147,9 +150,7 @@ async fn send<T: FromRedisValue>(
     command: &Cmd,
 ) -> Result<T, RedisError> {
     let words = command.args_iter().filter_map(|word| match word {
-        redis::Arg::Simple(bytes) => {
-            Some(rashomon_checker::text::quote(String::from_utf8_lossy(bytes)))
-        }
+        redis::Arg::Simple(bytes) => Some(text::quote(String::from_utf8_lossy(bytes))),
         _ => None,
     });
     transcript::note(format_args!("{address}> {}", words.collect::<Vec<_>>().join(" ")));
@@ -459,6 +460,8 @@ fn decode(text: Option<String>) -> Value {
 
 #[cfg(test)]
 mod tests {
+    use rashomon_harness::internal::client::Endpoint;
+    use rashomon_nemesis::Node;
     use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 
     use super::*;

@@ -14,28 +14,29 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rashomon_checker::consistency::{Clocks, Guarantee};
-use rashomon_harness::guarantees::Guarantees;
-use rashomon_harness::judge::{Caveat, Trigger};
+use rashomon_checker::verdict::Guarantees;
+use rashomon_harness::internal::client::connection::Connection;
+use rashomon_harness::internal::client::status::{NotServing, StatusResult, answer_within};
+use rashomon_harness::internal::client::{DatabaseApi, Endpoint, Endpoints, NodeStatus};
+use rashomon_harness::internal::judge::caveat::{Caveat, Trigger};
+use rashomon_harness::internal::run_files::inputs::Inputs;
+use rashomon_harness::internal::system::variation::Variation;
 use rashomon_harness::plan::Plan;
-use rashomon_harness::run::inputs::Inputs;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_harness::system::{
-    BoxFuture, Cluster, Profile, System, SystemError, Unsuitable, Variation,
-};
-use rashomon_nemesis::{Launch, Node, Tool};
+use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
+use rashomon_nemesis::Node;
+use rashomon_nemesis::internal::os::process::Launch;
+use rashomon_nemesis::internal::os::tool::Tool;
 use redis::{Cmd, RedisError, cmd};
 
 use super::client::{RedisConnection, STATUS_TIMEOUT};
 use super::settings::CLUSTER_TUNING;
 use super::{Redis, SERVER_PORT, START_SCRIPT};
-use crate::SystemEntry;
-use crate::client::api::{
-    Connection, DatabaseApi, Endpoint, Endpoints, NodeStatus, NotServing, StatusResult,
-    answer_within,
-};
-use crate::cluster::managed_cluster::{Database, ManagedCluster};
-use crate::cluster::monitor::Rules;
+use crate::cluster::managed_cluster::ManagedCluster;
+use crate::cluster::managed_cluster::database::Database;
+use crate::cluster::monitor::rules::Rules;
 use crate::databases::config_file::Configuration;
+use crate::registry::SystemEntry;
 
 /// The registry entry for Redis Cluster.
 pub(crate) const REDIS_CLUSTER: SystemEntry = SystemEntry {

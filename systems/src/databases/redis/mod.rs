@@ -7,7 +7,7 @@
 
 mod admin;
 mod client;
-mod cluster;
+pub(crate) mod cluster;
 mod commands;
 mod settings;
 
@@ -19,26 +19,26 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rashomon_checker::consistency::{Clocks, Guarantee};
-use rashomon_harness::guarantees::Guarantees;
-use rashomon_harness::judge::{Caveat, Trigger};
+use rashomon_checker::verdict::Guarantees;
+use rashomon_harness::internal::client::{Endpoints, guarantees_for_cluster_size};
+use rashomon_harness::internal::judge::caveat::{Caveat, Trigger};
+use rashomon_harness::internal::run_files::inputs::Inputs;
+use rashomon_harness::internal::system::variation::Variation;
 use rashomon_harness::plan::Plan;
-use rashomon_harness::run::inputs::Inputs;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_harness::system::{
-    BoxFuture, Cluster, Profile, System, SystemError, Unsuitable, Variation,
-};
-use rashomon_nemesis::{Launch, Node, Tool};
+use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
+use rashomon_nemesis::Node;
+use rashomon_nemesis::internal::os::process::Launch;
+use rashomon_nemesis::internal::os::tool::Tool;
 
-pub(crate) use cluster::REDIS_CLUSTER;
-
-use crate::SystemEntry;
-use crate::client::api::{Endpoints, guarantees_for_cluster_size};
-use crate::cluster::managed_cluster::{self, Database, ManagedCluster};
-use crate::cluster::monitor::Rules;
+use crate::cluster::managed_cluster::database::Database;
+use crate::cluster::managed_cluster::{self, ManagedCluster};
+use crate::cluster::monitor::rules::Rules;
 use crate::databases::binary::{self, Binary, CommonSettings};
 use crate::databases::config_file::Configuration;
 use crate::databases::stress_settings::{self, Padding, Stress};
 use crate::databases::varied_settings::{self, SERVER, Table};
+use crate::registry::SystemEntry;
 use settings::TUNING;
 
 /// The registry entry for Redis.
@@ -457,6 +457,8 @@ impl Redis {
 
 #[cfg(test)]
 mod tests {
+    use rashomon_checker::consistency::Guarantee;
+
     use super::*;
 
     #[test]

@@ -11,7 +11,8 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use rashomon_harness::system::{SystemError, Variation};
+use rashomon_harness::internal::system::variation::Variation;
+use rashomon_harness::system::SystemError;
 
 use crate::databases::binary::{Binary, CommonSettings};
 use crate::databases::stress_settings::Stress;

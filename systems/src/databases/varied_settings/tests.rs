@@ -1,6 +1,7 @@
 use std::collections::BTreeSet;
 
 use super::*;
+use crate::registry::{self, FEATURES};
 
 const TABLE: Table = Table {
     binary: &Binary { title: "Db", file: "db", package: "db", stresses: &[Stress::Snapshots] },
@@ -82,8 +83,8 @@ fn the_settings_of_the_user_are_not_offered() {
 
 #[test]
 fn every_variation_of_every_database_round_trips_and_keeps_the_guarantees() {
-    for (name, _) in crate::FEATURES {
-        let Ok(system) = crate::find(name) else { continue };
+    for (name, _) in FEATURES {
+        let Ok(system) = registry::find(name) else { continue };
         let (nodes, variations) = (system.nodes().1, system.variations());
         let names: BTreeSet<_> = variations.iter().map(Variation::name).collect();
         assert_eq!(names.len(), variations.len(), "{name} offers a setting twice");
@@ -94,11 +95,11 @@ fn every_variation_of_every_database_round_trips_and_keeps_the_guarantees() {
         let single = extremes.iter().flatten().map(|it| vec![it.clone()]);
         for settings in single.chain([all(<[_]>::first), all(<[_]>::last)]) {
             let text = crate::databases::binary::name_with_settings(name, settings.clone());
-            let varied = crate::find(&text).unwrap();
+            let varied = registry::find(&text).unwrap();
             let printed = varied.name();
             let kept: BTreeSet<_> = crate::databases::binary::settings(&printed).collect();
             assert_eq!(kept, settings.iter().map(String::as_str).collect(), "{text}");
-            assert_eq!(crate::find(&printed).unwrap().name(), printed);
+            assert_eq!(registry::find(&printed).unwrap().name(), printed);
             let guarantees = [&varied, &system].map(|it| it.profile(nodes).unwrap().guarantees);
             assert_eq!(guarantees[0], guarantees[1], "{text}");
             for again in varied.variations() {

@@ -1,17 +1,18 @@
 //! Administrative actions of ZooKeeper.
 
 use rand::RngExt;
+use rashomon_harness::internal::client::race::{RACE, race};
+use rashomon_harness::internal::client::{Endpoint, Endpoints, unknown_action};
+use rashomon_harness::internal::run_files::transcript;
 use rashomon_harness::plan::Plan;
-use rashomon_harness::system::transcript;
-use rashomon_nemesis::{Directive, FaultPlan};
+use rashomon_nemesis::FaultPlan;
+use rashomon_nemesis::internal::language::directive::Directive;
 use tokio::sync::OnceCell;
 use zookeeper_client::{
     Acl, Acls, AddWatchMode, AuthId, Client, CreateMode, EnsembleUpdate, Error, Permission,
 };
 
 use super::{client, server_line};
-use crate::client::api::race::{RACE, race};
-use crate::client::api::{Endpoint, Endpoints, unknown_action};
 use crate::databases::stress_settings;
 
 pub(super) const ADMIN_ACTIONS: [&str; 3] = [RECONFIGURE, SCRATCH_TREE, RACE];

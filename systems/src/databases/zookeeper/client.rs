@@ -16,14 +16,18 @@ use std::time::Duration;
 
 use rand::RngExt;
 use rashomon_checker::history::Value;
+use rashomon_harness::embedded::Attempt;
+use rashomon_harness::internal::client::connection::Connection;
+use rashomon_harness::internal::client::{
+    Endpoint, TIMEOUT, cas_mismatch, outcome_without_response,
+};
+use rashomon_harness::internal::run_files::transcript;
 use rashomon_harness::operation::Operation;
-use rashomon_harness::retry::Attempt;
-use rashomon_harness::system::{BoxFuture, transcript};
+use rashomon_harness::system::BoxFuture;
 use zookeeper_client::{
     Acls, Client, CreateMode, Error, MultiReadResult, MultiWriter, SessionState,
 };
 
-use crate::client::api::{Connection, Endpoint, TIMEOUT, cas_mismatch, outcome_without_response};
 use crate::client::optimistic_transaction::{KeyValues, OptimisticTransaction};
 use crate::client::pending_connections::PendingConnections;
 use crate::databases::stress_settings::{self, Padding};

@@ -19,30 +19,34 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rashomon_checker::consistency::Guarantee;
-use rashomon_checker::transactions::Level;
-use rashomon_harness::guarantees::Guarantees;
-use rashomon_harness::judge::Caveat;
-use rashomon_harness::plan::Plan;
-use rashomon_harness::run::inputs::Inputs;
-use rashomon_harness::run::run_dir::RunDir;
-use rashomon_harness::system::{
-    BoxFuture, Cluster, Profile, Properties, System, SystemError, Unsuitable, Variation,
+use rashomon_checker::verdict::{Guarantees, Level};
+use rashomon_harness::internal::client::connection::Connection;
+use rashomon_harness::internal::client::status::{NotServing, StatusResult, answer_within};
+use rashomon_harness::internal::client::{
+    DatabaseApi, Endpoint, Endpoints, NodeStatus, guarantees_for_cluster_size,
 };
-use rashomon_nemesis::{Launch, Node, Tool};
+use rashomon_harness::internal::judge::caveat::Caveat;
+use rashomon_harness::internal::run_files::inputs::Inputs;
+use rashomon_harness::internal::system::properties::Properties;
+use rashomon_harness::internal::system::variation::Variation;
+use rashomon_harness::plan::Plan;
+use rashomon_harness::run::run_dir::RunDir;
+use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
+use rashomon_nemesis::Node;
+use rashomon_nemesis::internal::os::process::Launch;
+use rashomon_nemesis::internal::os::tool::Tool;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use crate::SystemEntry;
-use crate::client::api::{
-    Connection, DatabaseApi, Endpoint, Endpoints, NodeStatus, NotServing, StatusResult,
-    answer_within, guarantees_for_cluster_size,
-};
-use crate::cluster::managed_cluster::{self, Database, ManagedCluster};
-use crate::cluster::monitor::{ReplicaProperties, Rules};
+use crate::cluster::managed_cluster::database::Database;
+use crate::cluster::managed_cluster::{self, ManagedCluster};
+use crate::cluster::monitor::replicas::ReplicaProperties;
+use crate::cluster::monitor::rules::Rules;
 use crate::databases::binary::{self, Binary, CommonSettings};
 use crate::databases::config_file::Configuration;
 use crate::databases::stress_settings::{Padding, Stress};
 use crate::databases::varied_settings::Chosen;
+use crate::registry::SystemEntry;
 use client::ZooKeeperConnection;
 use settings::{SYNC_LIMIT, TUNING};
 
@@ -508,6 +512,9 @@ fn parse_status(response: &str) -> Option<NodeStatus> {
 
 #[cfg(test)]
 mod tests {
+    use rashomon_harness::internal::client::{Endpoint, Endpoints, NodeStatus};
+    use rashomon_nemesis::Node;
+
     use super::*;
 
     #[test]

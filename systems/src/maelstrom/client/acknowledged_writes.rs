@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rashomon_checker::history::Value;
+use rashomon_harness::internal::results::statistics::Latency;
 use rashomon_harness::operation::{Operation, Outcome};
-use rashomon_harness::results::Latency;
 use tokio::time::Instant;
 
 use crate::maelstrom::success_rules::SuccessCounts;

@@ -3,7 +3,7 @@
 
 pub(crate) mod acknowledged_writes;
 pub(crate) mod exchange;
-pub(crate) mod kafka;
+mod kafka;
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

@@ -11,12 +11,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use rashomon_checker::text::prefix_within;
-use rashomon_harness::run::messages::{BODY_BYTES, Event, Writer};
+use rashomon_checker::internal::common::text::prefix_within;
+use rashomon_harness::internal::run_files::messages::{BODY_BYTES, Event, Writer};
 use rashomon_harness::run::run_dir::RunDir;
 
-use super::Envelope;
-use super::exact_json;
+use super::{Envelope, exact_json};
 use crate::maelstrom::nodes::processes::NodeIncidents;
 
 /// Interval at which a consumer thread drains its queue of network events.
@@ -184,6 +183,8 @@ fn to_recorded_event(time: Duration, entry: NetworkEvent) -> Event {
 #[cfg(test)]
 mod tests {
     use std::sync::mpsc::channel;
+
+    use rashomon_harness::internal::run_files::messages::{BODY_BYTES, Event};
 
     use super::*;
 

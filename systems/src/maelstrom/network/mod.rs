@@ -8,7 +8,7 @@
 pub(crate) mod event_queue;
 pub(crate) mod exact_json;
 pub(crate) mod services;
-pub(crate) mod topology;
+pub mod topology;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -16,7 +16,10 @@ use std::time::Duration;
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use rashomon_nemesis::{Grudge, InjectError, LinkFault, LinkImpact, Network, Node, Percent, Rate};
+use rashomon_nemesis::internal::inject::injector::InjectError;
+use rashomon_nemesis::internal::inject::link::LinkImpact;
+use rashomon_nemesis::internal::inject::network::Network;
+use rashomon_nemesis::{Grudge, LinkFault, Node, Percent, Rate};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::Value as Json;
@@ -467,7 +470,7 @@ impl Network for Router {
 mod tests {
     use std::collections::BTreeSet;
 
-    use rashomon_nemesis::Direction;
+    use rashomon_nemesis::{Direction, Grudge, LinkFault, Node};
     use serde_json::json;
 
     use super::*;

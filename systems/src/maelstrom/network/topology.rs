@@ -3,6 +3,7 @@
 
 use std::cmp::Reverse;
 
+use rashomon_checker::internal::common::sort;
 use serde_json::{Value as Json, json};
 
 /// A network topology.
@@ -59,7 +60,7 @@ impl Topology {
             let mut neighbours: Vec<u16> = (0..nodes).filter(|b| are_neighbours(a, *b)).collect();
             if self == Topology::Grid {
                 // Maelstrom lists the neighbours in a grid in the order below, above, right, left.
-                rashomon_checker::sort::by(&mut neighbours, |b| Reverse((b.abs_diff(a), *b)));
+                sort::by(&mut neighbours, |b| Reverse((b.abs_diff(a), *b)));
             }
             neighbours.into_iter().map(id).collect()
         };

@@ -21,7 +21,7 @@ impl Setup {
     }
 
     /// Returns the nodes' command-line arguments.
-    pub fn arguments(&self) -> Vec<String> {
+    pub(crate) fn arguments(&self) -> Vec<String> {
         self.args.split_whitespace().map(unescape).collect()
     }
 }

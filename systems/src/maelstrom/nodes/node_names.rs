@@ -61,6 +61,8 @@ impl NodeNames {
 
 #[cfg(test)]
 mod tests {
+    use rashomon_nemesis::Node;
+
     use super::*;
 
     #[test]

@@ -9,7 +9,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use rashomon_harness::system::SystemError;
-use rashomon_nemesis::{Action, KeptFaults, Node, NodeFault, Outcome, Part, Shutdown};
+use rashomon_nemesis::internal::inject::injector::outcome::Outcome;
+use rashomon_nemesis::internal::language::fault::node_fault::KeptFaults;
+use rashomon_nemesis::{Action, Node, NodeFault, Part, Shutdown};
 use rustix::process::Signal;
 use tokio::time::Instant;
 
@@ -160,6 +162,8 @@ impl MaelstromCluster {
 
 #[cfg(test)]
 mod tests {
+    use rashomon_nemesis::Node;
+
     use super::*;
 
     #[test]

@@ -5,14 +5,17 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use rashomon_checker::history::Value;
-use rashomon_checker::model::{Model, ModelProgram};
-use rashomon_harness::subject::Subject;
-use rashomon_harness::workload::Custom;
+use rashomon_checker::internal::common::sort;
+use rashomon_checker::internal::model::built_in::Model;
+use rashomon_checker::verdict::ModelProgram;
+use rashomon_checker::verdict::subject::Subject;
+use rashomon_harness::internal::workload::custom::Custom;
 use serde::Deserialize;
 
 use super::generator::PLACEHOLDERS;
 use super::response::{Condition, Pointer};
-use crate::store_file::format::file::{File, Headers, Request, RequestLine};
+use crate::store_file::format::file::File;
+use crate::store_file::format::file::request::{Headers, Request, RequestLine};
 use crate::store_file::format::template::{OperationScope, Template};
 
 /// An operation that the store file defines. If it has no HTTP request, the user's client program
@@ -258,6 +261,6 @@ pub(crate) fn in_file_order<T>(
     tables: &BTreeMap<String, toml::Spanned<T>>,
 ) -> Vec<(&str, &toml::Spanned<T>)> {
     let mut entries: Vec<_> = tables.iter().map(|(name, table)| (&**name, table)).collect();
-    rashomon_checker::sort::by(&mut entries, |(_, table)| table.span().start);
+    sort::by(&mut entries, |(_, table)| table.span().start);
     entries
 }

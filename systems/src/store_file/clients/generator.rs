@@ -7,11 +7,13 @@ use std::sync::Arc;
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
-use rashomon_checker::history::{Value, exact_json};
-use rashomon_checker::program::{Program, ProgramError};
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::history::value::exact_json;
+use rashomon_checker::internal::program::{Program, ProgramError};
+use rashomon_harness::internal::workload::Generator;
+use rashomon_harness::internal::workload::keys::Keys;
 use rashomon_harness::operation::{Operation, Outcome};
-use rashomon_harness::plan::Plan;
-use rashomon_harness::workload::{Generator, Keys, WorkloadName};
+use rashomon_harness::plan::{Plan, WorkloadName};
 use serde::Deserialize;
 use serde_json::json;
 

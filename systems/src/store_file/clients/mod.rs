@@ -4,7 +4,7 @@ pub(crate) mod client_program;
 pub(crate) mod custom_workloads;
 pub(crate) mod generator;
 pub(crate) mod http_client;
-pub(crate) mod outcome;
+mod outcome;
 pub(crate) mod response;
 pub(crate) mod smoke_test;
 pub(crate) mod smoke_test_filter;

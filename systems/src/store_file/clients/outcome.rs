@@ -1,9 +1,10 @@
 //! Validates the result of a successful operation. Shared by HTTP clients and client programs.
 
 use rashomon_checker::history::Value;
-use rashomon_harness::operation::{Operation, TRANSACTION, steps};
-use rashomon_harness::retry::Attempt;
-use rashomon_harness::workload::WorkloadName;
+use rashomon_harness::embedded::Attempt;
+use rashomon_harness::internal::operation::transaction::{TRANSACTION, steps};
+use rashomon_harness::operation::Operation;
+use rashomon_harness::plan::WorkloadName;
 
 /// Whether the result of `operation` comes from the response, instead of being its argument.
 pub(crate) fn returns_value(workload: WorkloadName, operation: &Operation) -> bool {
@@ -57,6 +58,8 @@ pub(crate) fn outcome_of_success(
 
 #[cfg(test)]
 mod tests {
+    use rashomon_harness::plan::WorkloadName;
+
     use super::*;
 
     #[test]

@@ -5,13 +5,14 @@
 use std::time::Duration;
 
 use rashomon_checker::history::Value;
+use rashomon_harness::embedded::Attempt;
+use rashomon_harness::internal::client::Endpoint;
+use rashomon_harness::internal::client::connection::Connection;
 use rashomon_harness::operation::Operation;
-use rashomon_harness::retry::Attempt;
 use rashomon_harness::system::BoxFuture;
 use rashomon_nemesis::Node;
 
 use super::smoke_test::{SMOKE_TEST_KEY, SMOKE_TEST_MESSAGE};
-use crate::client::api::{Connection, Endpoint};
 
 /// A connection that filters the smoke test's data out of its results.
 pub(crate) struct SmokeTestDataFilter {

@@ -5,12 +5,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use rashomon_harness::embedded::Attempt;
+use rashomon_harness::internal::client::Endpoint;
+use rashomon_harness::internal::client::connection::{Connection, SessionKind};
+use rashomon_harness::internal::run_files::{redaction, transcript};
+use rashomon_harness::internal::system::client_state::SessionId;
 use rashomon_harness::operation::Operation;
-use rashomon_harness::retry::Attempt;
-use rashomon_harness::system::{BoxFuture, SessionId, redaction, transcript};
+use rashomon_harness::system::BoxFuture;
 use rashomon_nemesis::Node;
 
-use crate::client::api::{Connection, Endpoint, SessionKind};
 use crate::client::sql::{AbortRule, Server, Session, SqlClient, SqlOptions};
 use crate::store_file::format::template::{MemberScope, Template, node_placeholder_value};
 use crate::store_file::nodes::cluster::StoreFileCluster;
@@ -34,7 +37,7 @@ fn protocol(url: &Template<MemberScope>) -> Result<SqlProtocol, String> {
             connect: SqlConnection::<crate::databases::galera::session::Session>::boxed,
         }),
         #[cfg(not(feature = "galera"))]
-        true => Err(crate::needs_feature("the client for mysql:// URLs", "galera")),
+        true => Err(needs_feature("the client for mysql:// URLs", "galera")),
         #[cfg(feature = "postgres")]
         false => Ok(SqlProtocol {
             query: |url, statement| {
@@ -44,7 +47,7 @@ fn protocol(url: &Template<MemberScope>) -> Result<SqlProtocol, String> {
             connect: SqlConnection::<crate::databases::postgres::session::Session>::boxed,
         }),
         #[cfg(not(feature = "postgres"))]
-        false => Err(crate::needs_feature("the client for postgres:// URLs", "postgres")),
+        false => Err(needs_feature("the client for postgres:// URLs", "postgres")),
     }
 }
 

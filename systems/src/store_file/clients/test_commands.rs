@@ -5,8 +5,13 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use rashomon_checker::consistency::Guarantee;
-use rashomon_harness::commands::{self, Commands, TestCommand, read_template};
-use rashomon_harness::workload::WorkloadName;
+use rashomon_checker::verdict::subject::Subject;
+use rashomon_harness::internal::workload::commands::outages::Outages;
+use rashomon_harness::internal::workload::commands::template::{
+    TestCommand, find_template, read_template,
+};
+use rashomon_harness::internal::workload::commands::{self, Commands};
+use rashomon_harness::plan::WorkloadName;
 
 use crate::store_file::format::file::File;
 use crate::store_file::format::template::Template;
@@ -64,17 +69,16 @@ impl File {
     /// # Errors
     /// When `commands` is not a test template, or `model` is invalid.
     pub(crate) fn command_workloads(&self, directory: &Path) -> Result<Vec<WorkloadName>, String> {
-        commands::Outages::parse(&self.unavailable)
-            .map_err(|why| format!("`unavailable`: {why}"))?;
+        Outages::parse(&self.unavailable).map_err(|why| format!("`unavailable`: {why}"))?;
         let model = self.model.as_deref();
-        let parsed = model.map(str::parse::<rashomon_harness::subject::Subject>).transpose();
+        let parsed = model.map(str::parse::<Subject>).transpose();
         parsed.map_err(|error| format!("`model`: {error}"))?;
         let workload = |name: &str, list| Commands::Listed(list).workload(name, model);
         let templates = self.command_setup.templates.iter();
         let mut workloads = Vec::from_iter(templates.map(|(name, it)| workload(name, it.clone())));
         if let Some(path) = &self.commands {
             let path = directory.join(path);
-            let own = match commands::find_template(&workloads, &path) {
+            let own = match find_template(&workloads, &path) {
                 Some(in_service) => in_service,
                 None => {
                     let list = read_template(&path).map_err(|why| format!("`commands`: {why}"))?;

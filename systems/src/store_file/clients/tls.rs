@@ -4,10 +4,10 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use rashomon_harness::internal::client::Endpoint;
 use serde::Deserialize;
 use toml::de::DeTable;
 
-use crate::client::api::Endpoint;
 use crate::client::tls::{Authority, Connector, Credentials};
 use crate::store_file::format::environment::visit_strings;
 use crate::store_file::format::file::{File, FileError};

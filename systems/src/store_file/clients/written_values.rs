@@ -7,9 +7,10 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use rashomon_checker::history::{Value, exact_json};
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::history::value::exact_json;
 use rashomon_harness::operation::Operation;
-use rashomon_harness::workload::WorkloadName;
+use rashomon_harness::plan::WorkloadName;
 
 /// The number of significant digits that identifies every `f64`.
 const DOUBLE_DIGITS: usize = 17;
@@ -218,6 +219,8 @@ fn double_bits(value: &Value) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
+    use rashomon_checker::internal::history::value::exact_json;
+
     use super::*;
 
     #[test]

@@ -5,20 +5,24 @@ use std::collections::HashSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use rashomon_harness::facts::DIFFERENCES_NOTE;
-use rashomon_harness::run::run_dir::is_output_directory;
+use rashomon_harness::internal::client::{Endpoint, Endpoints};
+use rashomon_harness::internal::facts::notes::DIFFERENCES_NOTE;
+use rashomon_harness::internal::run_files::run_dir::is_output_directory;
 use rashomon_nemesis::Node;
-use rashomon_nemesis::hosts::{
-    self, Confinement, Container, MountContents, ProcessSettings, User, has_user_ids,
-    resolve_in_root,
+use rashomon_nemesis::internal::inject::hosts::confinement::Confinement;
+use rashomon_nemesis::internal::inject::hosts::confinement::container::{
+    self, Container, MountAttributes, MountContents, resolve_in_root,
+};
+use rashomon_nemesis::internal::inject::hosts::confinement::process_settings::{
+    ProcessSettings, User, has_user_ids,
 };
 use rustix::process::Signal;
 
-use super::compose::{Attributes, Mount, MountSource, Service};
+use super::compose::attributes::Attributes;
+use super::compose::{Mount, MountSource, Service};
 use super::image::Image;
 use super::image_user::{self, Accounts};
 use super::view::ContainerView;
-use crate::client::api::{Endpoint, Endpoints};
 use crate::cluster::managed_cluster::{data_directory, scratch_directory, shared_directory};
 use crate::store_file::format::roles::parse_mount;
 use crate::store_file::nodes::cluster::StoreFileCluster;
@@ -106,7 +110,7 @@ pub(crate) fn check_mounts(
     container: &Container,
     image: &Image,
 ) -> Result<(), String> {
-    for hosts::Mount { target, contents, .. } in &container.mounts {
+    for container::Mount { target, contents, .. } in &container.mounts {
         let inside = resolve_in_root(&image.root, target);
         if let MountContents::CopyOf(source) = contents
             && !source.exists()
@@ -269,7 +273,7 @@ impl StoreFileCluster {
     /// Chooses where `mount` of `node` is stored. A directory that one node writes to is part of that
     /// node's disk, also for the setup services that mount it. If several nodes use it, it is shared
     /// and has no disk faults. So is a file that is mounted several times, and can be written.
-    fn stored_mount(&self, node: Node, mount: Mount) -> hosts::Mount {
+    fn stored_mount(&self, node: Node, mount: Mount) -> container::Mount {
         let Mount { source, target, is_read_only, starts_empty, attributes } = mount;
         let scratch = scratch_directory(&data_directory(&self.run, node));
         let (contents, is_directory) = match &source {
@@ -316,8 +320,8 @@ impl StoreFileCluster {
         };
         let Attributes { mode, user, group, size, forbids_programs } = attributes;
         let owner = user.or(group).map(|_| (user.unwrap_or(0), group.unwrap_or(0)));
-        hosts::Mount {
-            attributes: hosts::MountAttributes { mode, owner, size, forbids_programs },
+        container::Mount {
+            attributes: MountAttributes { mode, owner, size, forbids_programs },
             storage: Confinement::storage_in_data(&directory, name),
             target,
             contents,

@@ -5,17 +5,19 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use rashomon_harness::results::Remarks;
+use rashomon_harness::internal::client::Endpoint;
+use rashomon_harness::internal::client::status::answer_within;
+use rashomon_harness::internal::results::remarks::Remarks;
 use rashomon_harness::system::SystemError;
 use rashomon_nemesis::Node;
-use rashomon_nemesis::hosts::Confinement;
-use rashomon_nemesis::runner::CommandError;
+use rashomon_nemesis::internal::inject::hosts::confinement::Confinement;
+use rashomon_nemesis::internal::os::runner::CommandError;
 use tokio::net::TcpStream;
 
 use super::compose::{Condition, Service};
-use crate::client::api::{Endpoint, answer_within};
-use crate::cluster::managed_cluster::{HealthCheck, ProcessState};
-use crate::cluster::monitor::Needs;
+use crate::cluster::managed_cluster::database::ProcessState;
+use crate::cluster::managed_cluster::health::HealthCheck;
+use crate::cluster::monitor::restarts::Needs;
 use crate::store_file::nodes::cluster::StoreFileCluster;
 use crate::store_file::nodes::steps::PROBE_TIMEOUT;
 

@@ -8,7 +8,8 @@ use std::collections::HashSet;
 use std::fs;
 use std::path::Path;
 
-use rashomon_nemesis::hosts::{User, resolve_in_root};
+use rashomon_nemesis::internal::inject::hosts::confinement::container::resolve_in_root;
+use rashomon_nemesis::internal::inject::hosts::confinement::process_settings::User;
 
 /// Words that show that a line of a script switches to another user.
 const SWITCHING_WORDS: [&str; 7] =
@@ -161,6 +162,8 @@ pub(crate) fn identity(
 
 #[cfg(test)]
 mod tests {
+    use rashomon_nemesis::internal::inject::hosts::confinement::process_settings::User;
+
     use super::*;
 
     fn accounts() -> Accounts {

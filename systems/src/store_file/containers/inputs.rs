@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use rashomon_harness::system::redaction;
+use rashomon_harness::internal::run_files::redaction::files::register_file;
 
 use super::compose::{Mount, MountSource, Project};
 use crate::programs::command_line::is_output_file;
@@ -95,7 +95,7 @@ impl File {
     pub(crate) fn hide_compose_secrets(&self, text: &str) -> Result<(), String> {
         let Some(Project { files, secrets, .. }) = &self.project else { return Ok(()) };
         for path in BTreeSet::from_iter(&secrets.files) {
-            redaction::register_file(path);
+            register_file(path);
         }
         secrets.register_values(files, text)
     }

@@ -1,6 +1,6 @@
 //! Nodes that run from container images or as the services of a Compose file.
 
-pub(crate) mod compose;
+pub mod compose;
 #[cfg(target_os = "linux")]
 pub(crate) mod container;
 #[cfg(target_os = "linux")]
@@ -8,12 +8,12 @@ pub(crate) mod dependencies;
 #[cfg(target_os = "linux")]
 pub(crate) mod image;
 #[cfg(target_os = "linux")]
-pub(crate) mod image_user;
-pub(crate) mod inputs;
+mod image_user;
+mod inputs;
 #[cfg(target_os = "linux")]
 mod needs;
 pub(crate) mod services;
-pub(crate) mod targets;
+mod targets;
 #[cfg(target_os = "linux")]
 mod templates;
 mod tiers;

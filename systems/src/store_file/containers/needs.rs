@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use rashomon_nemesis::Node;
 
 use super::compose::Service;
-use crate::cluster::monitor::Needs;
+use crate::cluster::monitor::restarts::Needs;
 
 /// Returns the nodes that the service `node` needs, where `services` lists those from n1 on.
 ///
@@ -56,6 +56,8 @@ pub(super) fn needed_by(node: Node, services: &[&Service], is_under_test: bool) 
 
 #[cfg(test)]
 mod tests {
+    use rashomon_nemesis::Node;
+
     use super::*;
 
     #[test]

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use rashomon_harness::commands::TemplateEntries;
-use rashomon_harness::facts::SERVICES_NOTE;
+use rashomon_harness::internal::facts::notes::SERVICES_NOTE;
+use rashomon_harness::internal::workload::commands::template::TemplateEntries;
 use rashomon_nemesis::Node;
 use serde::Deserialize;
 

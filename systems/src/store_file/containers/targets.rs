@@ -3,6 +3,8 @@
 
 use std::collections::HashMap;
 
+use rashomon_checker::internal::common::sort;
+
 use super::compose::starter::guess_client_port;
 use super::compose::{Mount, MountSource, Project, Service};
 use super::services::ServiceSelection;
@@ -89,7 +91,7 @@ impl ServiceSelection {
         let most_common = group_names(&with_most_common_image(&project.running_services()));
         let [clients, faults] =
             [&self.clients, &self.faults].map(|list| list.as_ref().unwrap_or(&most_common));
-        rashomon_checker::sort::by(&mut project.services, |service| {
+        sort::by(&mut project.services, |service| {
             (service.is_setup, !clients.contains(&service.group), !faults.contains(&service.group))
         });
     }

@@ -4,9 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
-use rashomon_harness::commands::{EntryKind, TemplateEntries};
+use rashomon_harness::internal::workload::commands::template::{EntryKind, TemplateEntries};
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_nemesis::hosts::{self, MountAttributes, MountContents};
+use rashomon_nemesis::internal::inject::hosts::confinement::container::{
+    self, MountAttributes, MountContents,
+};
 
 use super::compose::{Mount, MountSource, Service};
 use super::image::unpack_cached;
@@ -41,7 +43,7 @@ pub(super) fn templates_of(
 }
 
 /// Returns `mount` as it is before any run has stored it.
-fn unstored_mount(mount: &Mount) -> hosts::Mount {
+fn unstored_mount(mount: &Mount) -> container::Mount {
     let contents = match &mount.source {
         MountSource::Bind(path) => MountContents::CopyOf(path.clone()),
         MountSource::Content(text) => MountContents::Text(text.clone()),
@@ -50,7 +52,7 @@ fn unstored_mount(mount: &Mount) -> hosts::Mount {
         }
         _ => MountContents::Temporary,
     };
-    hosts::Mount {
+    container::Mount {
         target: mount.target.clone(),
         storage: PathBuf::new(),
         contents,
@@ -105,7 +107,7 @@ fn list(
     directory: &Place<'_>,
     remarks: &mut BTreeSet<String>,
 ) -> Result<BTreeSet<OsString>, String> {
-    let is_volume = |mount: &&hosts::Mount| {
+    let is_volume = |mount: &&container::Mount| {
         matches!(mount.contents, MountContents::FromImage | MountContents::Temporary)
     };
     if let Some(volume) = directory.mount.filter(is_volume) {
@@ -149,8 +151,8 @@ mod tests {
     use std::fs;
     use std::os::unix::fs::{PermissionsExt, symlink};
 
-    use super::super::compose::Attributes;
     use super::*;
+    use crate::store_file::containers::compose::attributes::Attributes;
 
     const COMMAND: &str = "/opt/antithesis/test/v1/main/finally_check";
 

@@ -6,7 +6,9 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use rashomon_nemesis::hosts::{Mount, MountContents, resolve_links};
+use rashomon_nemesis::internal::inject::hosts::confinement::container::{
+    Mount, MountContents, resolve_links,
+};
 
 /// The files of a container that need not be running.
 pub(super) struct ContainerView<'a> {

@@ -5,7 +5,8 @@
 use std::collections::BTreeMap;
 use std::env::VarError;
 
-use rashomon_harness::system::redaction::{self, Secret, credentials};
+use rashomon_harness::internal::run_files::redaction::secret::Secret;
+use rashomon_harness::internal::run_files::redaction::{self, credentials};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 

@@ -2,11 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use rashomon_harness::internal::client::Endpoint;
 use rashomon_nemesis::Node;
 use serde::Deserialize;
 use toml::Value;
-
-use crate::client::api::Endpoint;
 
 const NUMBER: &str = "{number}";
 /// The number of nodes for which a pattern must give a port, because that is the default size.
@@ -97,6 +96,9 @@ impl TryFrom<Value> for Ports {
 
 #[cfg(test)]
 mod tests {
+    use rashomon_harness::internal::client::Endpoint;
+    use rashomon_nemesis::Node;
+
     use super::*;
 
     fn parse(text: &str) -> Result<Ports, String> {

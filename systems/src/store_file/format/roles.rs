@@ -7,10 +7,12 @@ use std::path::Path;
 use rashomon_nemesis::Node;
 use serde::{Deserialize, Deserializer, de::Error as _};
 
-use super::file::{File, RequestLine, Step};
+use super::file::request::RequestLine;
+use super::file::{File, Step};
 use super::ports::Ports;
 use super::template::{MemberScope, NodeScope, Template};
-use crate::store_file::containers::compose::{Attributes, Mount, MountSource, Service};
+use crate::store_file::containers::compose::attributes::Attributes;
+use crate::store_file::containers::compose::{Mount, MountSource, Service};
 use crate::store_file::nodes::topology::{NodeDescription, Topology};
 
 /// Maximum total number of nodes in all roles.

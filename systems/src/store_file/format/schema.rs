@@ -5,7 +5,8 @@ use std::borrow::Cow;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde_json::{Value as Json, json};
 
-use super::file::{File, RequestLine};
+use super::file::File;
+use super::file::request::RequestLine;
 use super::ports::Ports;
 use super::template::{PlaceholderScope, Template};
 

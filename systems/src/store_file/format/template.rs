@@ -10,13 +10,13 @@ use std::path::PathBuf;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use rashomon_checker::history::exact_json;
+use rashomon_checker::internal::history::value::exact_json;
+use rashomon_harness::internal::client::{Endpoint, Endpoints};
 use rashomon_harness::operation::Operation;
 use rashomon_harness::run::run_dir::RunDir;
 use serde::de::{Error as _, IgnoredAny};
 use serde::{Deserialize, Deserializer};
 
-use crate::client::api::{Endpoint, Endpoints};
 use crate::store_file::clients::tls::TlsSettings;
 
 /// The context of a template, which determines its valid placeholders.
@@ -407,6 +407,7 @@ pub(crate) fn node_placeholder_value(endpoint: &Endpoint, name: &str) -> String 
 
 #[cfg(test)]
 pub(crate) mod tests {
+    use rashomon_harness::internal::client::{Endpoint, Endpoints};
     use rashomon_nemesis::Node;
 
     use super::*;

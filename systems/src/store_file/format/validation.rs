@@ -4,14 +4,14 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use rashomon_harness::run::inputs::is_saved_copy;
+use rashomon_harness::internal::run_files::inputs::is_saved_copy;
 use rashomon_harness::run::run_dir::RunDir;
 
 use super::file::{File, FileError, NodeSelector, Step, is_valid_name};
 use super::roles::{NODES_MAX, parse_mount};
 use super::template::Template;
 use super::{environment, settings};
-use crate::cluster::monitor::ExpectedExit;
+use crate::cluster::monitor::rules::ExpectedExit;
 use crate::store_file::containers::compose::MountSource;
 use crate::store_file::containers::services::ServiceSelection;
 use crate::store_file::nodes::faults::FaultCommands;

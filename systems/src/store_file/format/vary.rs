@@ -1,6 +1,6 @@
 //! The `[vary]` table of a store file: the values that a hunt may give to the file's settings.
 
-use rashomon_harness::system::Variation;
+use rashomon_harness::internal::system::variation::Variation;
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};

@@ -6,10 +6,14 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use rashomon_harness::plan::Plan;
+use rashomon_harness::internal::client::connection::Connection;
+use rashomon_harness::internal::client::status::StatusResult;
+use rashomon_harness::internal::client::{DatabaseApi, Endpoint, Endpoints, NodeStatus, Target};
+use rashomon_harness::internal::system::command_environment::CommandEnvironment;
+use rashomon_harness::internal::workload::Generator;
+use rashomon_harness::plan::{Plan, WorkloadName};
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_harness::system::{BoxFuture, CommandEnvironment, SystemError};
-use rashomon_harness::workload::{Generator, WorkloadName};
+use rashomon_harness::system::{BoxFuture, SystemError};
 use rashomon_nemesis::Node;
 
 use super::command::{self, NodeCommandTemplate};
@@ -18,10 +22,8 @@ use super::leader::LeaderCache;
 use super::own_keys::{KeyPrefixConnection, OwnKeys};
 use super::request_stats::RequestStats;
 use super::{custom_faults, external, steps};
-use crate::client::api::{
-    Connection, DatabaseApi, Endpoint, Endpoints, NodeStatus, StatusResult, Target,
-};
-use crate::store_file::clients::client_program::{ClientProcesses, StartTime, WarmClientPool};
+use crate::store_file::clients::client_program::process::StartTime;
+use crate::store_file::clients::client_program::{ClientProcesses, WarmClientPool};
 use crate::store_file::clients::generator;
 use crate::store_file::clients::http_client::{Http, HttpConnection};
 use crate::store_file::clients::smoke_test_filter::SmokeTestDataFilter;
@@ -367,7 +369,7 @@ impl DatabaseApi for StoreFileCluster {
         }
         #[cfg(target_os = "linux")]
         if let Some(directories) = self.directories_of_commands(endpoints[0].node) {
-            let rashomon_nemesis::hosts::CommandDirectories { data, temporary } = directories;
+            let rashomon_nemesis::internal::inject::hosts::confinement::project_overlay::CommandDirectories { data, temporary } = directories;
             let node = endpoints[0].node;
             let fill = |(name, value): &(String, Template<NodeScope>)| {
                 (name.clone(), self.fill_with_data(value, endpoints[0], endpoints, Some(&data)))

@@ -5,12 +5,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use rashomon_harness::system::{redaction, transcript};
-use rashomon_nemesis::{proxy_variables, runner};
+use rashomon_harness::internal::client::{Endpoint, Endpoints};
+use rashomon_harness::internal::run_files::{redaction, transcript};
+use rashomon_nemesis::internal::os::{proxy_variables, runner};
 use tokio::process::Command;
 
 use super::server_command::exec_server;
-use crate::client::api::{Endpoint, Endpoints};
 use crate::store_file::format::template::{ListFormat, NodePlaceholders, NodeScope, Template};
 
 /// The shell that interprets commands.

@@ -9,15 +9,16 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use rashomon_checker::verdict::{Finding, FindingKind};
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
+use rashomon_harness::internal::client::{Endpoint, Endpoints};
 use rashomon_nemesis::{Action, Node};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
 use super::request_stats::RequestStats;
 use super::steps::PROBE_TIMEOUT;
-use crate::client::api::{Endpoint, Endpoints};
-use crate::cluster::monitor::{FaultConditions, Rules};
+use crate::cluster::monitor::fault_conditions::FaultConditions;
+use crate::cluster::monitor::rules::Rules;
 
 const PROBE_INTERVAL: Duration = Duration::from_millis(200);
 /// Number of consecutive refused connections that count as a crash. One is not enough, because a
@@ -148,6 +149,8 @@ impl DetectorState {
 
 #[cfg(test)]
 mod tests {
+    use rashomon_nemesis::Node;
+
     use super::*;
 
     #[test]

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use rashomon_harness::internal::client::Target;
 use rashomon_nemesis::Node;
 use serde::Deserialize;
 
 use super::cluster::StoreFileCluster;
-use crate::client::api::Target;
 use crate::store_file::format::template::{NodeScope, Template};
 
 /// Timeout of each inject or heal command.

@@ -6,21 +6,23 @@ use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use rashomon_checker::verdict::{Finding, FindingKind};
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
+use rashomon_harness::internal::client::{ClusterHandle, Endpoint};
+use rashomon_harness::internal::system::cluster_state::Survivors;
+use rashomon_harness::internal::system::command_environment::CommandEnvironment;
+use rashomon_harness::internal::workload::Generator;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::system::{
-    Applied, BoxFuture, Client, Cluster, CommandEnvironment, Ended, Leader, Survivors, SystemError,
-    Unsettled,
+    Applied, BoxFuture, Client, Cluster, Ended, Leader, SystemError, Unsettled,
 };
-use rashomon_harness::workload::Generator;
-use rashomon_nemesis::{Action, KeptFaults, Node, NodeFault};
+use rashomon_nemesis::internal::language::fault::node_fault::KeptFaults;
+use rashomon_nemesis::{Action, Node, NodeFault};
 use tokio::task::JoinSet;
 
 use super::cluster::StoreFileCluster;
 use super::crash_detection::{CrashDetector, PortState, probe};
 use super::faults::CommandFaultInjector;
 use super::request_stats::RequestStats;
-use crate::client::api::{ClusterHandle, Endpoint};
 
 /// A cluster that was already running before the test.
 pub(crate) struct ExternalCluster {

@@ -12,18 +12,18 @@ use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use rashomon_harness::internal::client::{Endpoint, Endpoints};
+use rashomon_harness::internal::run_files::redaction::{redact, redact_log};
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::SystemError;
-use rashomon_harness::system::redaction::{redact, redact_log};
-use rashomon_nemesis::{
-    Action, FaultKind, FaultKinds, Grudge, KeptFaults, Node, NodeFault, Part, Shutdown,
-};
+use rashomon_nemesis::internal::language::fault::node_fault::KeptFaults;
+use rashomon_nemesis::internal::os::proxy_variables;
+use rashomon_nemesis::{Action, FaultKind, FaultKinds, Grudge, Node, NodeFault, Part, Shutdown};
 use serde::Deserialize;
 use tokio::task::JoinSet;
 
 use super::command;
 use super::healing_journal::HealingJournal;
-use crate::client::api::{Endpoint, Endpoints};
 use crate::store_file::format::template::{
     LinkScope, ListFormat, NodePlaceholders, NodeScope, PlaceholderScope, Template,
 };
@@ -558,7 +558,7 @@ impl Drop for CommandFaultInjector {
             let mut command = Command::new(command::SHELL);
             command.args(["-c", RUN_EACH_ARGUMENT, "sh"]).args(scripts);
             command.current_dir(&self.directory).process_group(0);
-            rashomon_nemesis::proxy_variables::bypass(&mut command);
+            proxy_variables::bypass(&mut command);
             command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
             match command.spawn() {
                 Ok(child) => children.push((endpoint.node, child)),
@@ -596,6 +596,10 @@ async fn run_script(script: &str, directory: &Path) -> Result<Vec<u8>, String> {
 #[cfg(test)]
 mod tests {
     use std::time::SystemTime;
+
+    use rashomon_harness::run::run_dir::RunDir;
+    use rashomon_nemesis::internal::language::fault::node_fault::KeptFaults;
+    use rashomon_nemesis::{Node, NodeFault};
 
     use super::*;
     use crate::store_file::format::file::tests::file;

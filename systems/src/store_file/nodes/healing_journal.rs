@@ -6,7 +6,10 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_nemesis::{CleanupJournal, HealingCommand, JournalEntry, JournalError, Resource};
+use rashomon_nemesis::internal::os::journal::healing_command::HealingCommand;
+use rashomon_nemesis::internal::os::journal::{
+    CleanupJournal, JournalEntry, JournalError, Resource,
+};
 
 use crate::store_file::format::file::File;
 

@@ -6,25 +6,39 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 
-use rashomon_harness::results::Remarks;
+use rashomon_checker::internal::common::sort;
+use rashomon_harness::internal::client::{Endpoint, Endpoints};
+use rashomon_harness::internal::results::remarks::Remarks;
+use rashomon_harness::internal::run_files::transcript;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_harness::system::{BoxFuture, SystemError, transcript};
-use rashomon_nemesis::hosts::{self, Confinement, Container, Mount, MountContents, User};
-use rashomon_nemesis::{Launch, Node};
+use rashomon_harness::system::{BoxFuture, SystemError};
+use rashomon_nemesis::Node;
+use rashomon_nemesis::internal::inject::hosts::command_host::published_ports::PublishedPort;
+use rashomon_nemesis::internal::inject::hosts::confinement::Confinement;
+use rashomon_nemesis::internal::inject::hosts::confinement::container::{
+    Container, Mount, MountAttributes, MountContents,
+};
+use rashomon_nemesis::internal::inject::hosts::confinement::process_namespace::process_namespace_error;
+use rashomon_nemesis::internal::inject::hosts::confinement::process_settings::User;
+use rashomon_nemesis::internal::inject::hosts::loopback::sandbox::has_namespaces;
+use rashomon_nemesis::internal::os::process::Launch;
+use rashomon_nemesis::internal::os::seccomp::seccomp_listener_error;
 
 use super::cluster::StoreFileCluster;
 use super::command::SHELL;
 use super::server_command::exec_server;
 use super::topology::NodeDescription;
 use super::{caches, host_names, private_view, shared_files, steps};
-use crate::client::api::{Endpoint, Endpoints};
 use crate::cluster::after_restart::AfterRestartStatus;
-use crate::cluster::managed_cluster::{
-    self, Database, HealthCheck, MembershipRequest, MembershipResult, ProcessState,
-    scratch_directory,
+use crate::cluster::managed_cluster::database::{
+    Database, MembershipRequest, MembershipResult, ProcessState,
 };
-use crate::cluster::monitor::{Needs, RestartPolicy, Rules};
-use crate::store_file::containers::compose::{Publication, Service};
+use crate::cluster::managed_cluster::health::HealthCheck;
+use crate::cluster::managed_cluster::{self, scratch_directory};
+use crate::cluster::monitor::restarts::{Needs, RestartPolicy};
+use crate::cluster::monitor::rules::Rules;
+use crate::store_file::containers::compose::Service;
+use crate::store_file::containers::compose::published::Publication;
 use crate::store_file::containers::dependencies::LaunchedNode;
 use crate::store_file::containers::{container, image};
 use crate::store_file::format::template::{NodeScope, Template, host_name};
@@ -50,7 +64,7 @@ fn share_certificates(container: &mut Container, storage: PathBuf) -> io::Result
     }
     if container.working_directory.is_some() {
         let (target, contents) = ("/run/tls".into(), MountContents::FromImage);
-        let attributes = hosts::MountAttributes::default();
+        let attributes = MountAttributes::default();
         container.mounts.push(Mount { target, storage, contents, is_read_only: true, attributes });
     }
     Ok(())
@@ -64,7 +78,7 @@ fn set_host_name(container: &mut Container, name: String, scratch: &Path) {
             storage: scratch.join("hostname"),
             contents: MountContents::Text(format!("{name}\n")),
             is_read_only: container.is_read_only,
-            attributes: hosts::MountAttributes::default(),
+            attributes: MountAttributes::default(),
         });
     }
     container.process.variables.insert(0, ("HOSTNAME".into(), name));
@@ -89,9 +103,9 @@ impl StoreFileCluster {
             return std::fs::write(path, host_names::format_hosts(own.chain(named)) + &machine);
         }
         match self.file.host_names {
-            true => {
-                hosts::publish_names(endpoints.iter().map(|it| (it.address.ip(), host_name(it))))
-            }
+            true => rashomon_nemesis::internal::inject::hosts::sandbox::host_names::publish_names(
+                endpoints.iter().map(|it| (it.address.ip(), host_name(it))),
+            ),
             false => Ok(()),
         }
     }
@@ -114,7 +128,7 @@ impl StoreFileCluster {
                 .map(|(node, names)| (fixed(node).unwrap_or(address_of(node, endpoints)), names));
             // The first name of a line is the canonical one, which `hostname -f` prints.
             let own = own.map(|(address, mut names)| {
-                rashomon_checker::sort::by(&mut names, |it| {
+                sort::by(&mut names, |it| {
                     !service
                         .hostname
                         .as_ref()
@@ -133,7 +147,7 @@ impl StoreFileCluster {
             storage: scratch.join("hosts"),
             contents,
             is_read_only: description.container.is_read_only,
-            attributes: hosts::MountAttributes::default(),
+            attributes: MountAttributes::default(),
         })
     }
 
@@ -163,7 +177,7 @@ impl StoreFileCluster {
                  hide; keep the data in `{data}`, or in a subdirectory",
             ));
         }
-        if self.file.confines() && !hosts::has_namespaces() {
+        if self.file.confines() && !has_namespaces() {
             directory = private_view::create(&directory, &scratch.join("view"))?;
             let own = &self.file.topology.node(endpoint.node).variables;
             for (name, path) in caches::variables(scratch)? {
@@ -297,7 +311,7 @@ impl Database for StoreFileCluster {
             .collect()
     }
 
-    fn published_ports(&self) -> Vec<hosts::PublishedPort> {
+    fn published_ports(&self) -> Vec<PublishedPort> {
         let mut taken = std::collections::BTreeSet::new();
         let mut ports = Vec::new();
         for (node, description) in self.file.topology.running() {
@@ -305,7 +319,7 @@ impl Database for StoreFileCluster {
                 let Publication { address, target, is_udp, .. } = *publication;
                 let mut choices = publication.choices.clone();
                 if let Some(port) = choices.find(|port| taken.insert((address, *port, is_udp))) {
-                    ports.push(hosts::PublishedPort { address, port, is_udp, node, target });
+                    ports.push(PublishedPort { address, port, is_udp, node, target });
                 }
             }
         }
@@ -513,13 +527,13 @@ impl Database for StoreFileCluster {
 
 /// Returns a note for each feature of containers that this machine refuses.
 fn machine_limitations() -> Vec<String> {
-    let shared_namespace = hosts::process_namespace_error().map(|error| {
+    let shared_namespace = process_namespace_error().map(|error| {
         format!(
             "containers see each other's processes, and none has a process 1 of its own, \
              because this machine refuses a new PID namespace or /proc: {error}"
         )
     });
-    let unwatched = hosts::seccomp_listener_error().map(|error| {
+    let unwatched = seccomp_listener_error().map(|error| {
         format!(
             "an entry point that restarts itself for ever is not detected, and a process 1 may \
              ignore its own crash signals, because this machine refuses a seccomp listener: {error}"

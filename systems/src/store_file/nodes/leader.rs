@@ -6,6 +6,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use rashomon_checker::history::Value;
+use rashomon_harness::internal::client::status::{NotServing, StatusResult, answer_within};
+use rashomon_harness::internal::client::{Endpoint, Endpoints, NodeStatus};
 use rashomon_harness::operation::Operation;
 use rashomon_nemesis::Node;
 use serde::Deserialize;
@@ -13,13 +15,10 @@ use tokio::net::TcpStream;
 
 use super::cluster::StoreFileCluster;
 use super::steps::PROBE_TIMEOUT;
-use crate::client::api::{
-    Endpoint, Endpoints, NodeStatus, NotServing, StatusResult, answer_within,
-};
 use crate::store_file::clients::client_program::ClientProcesses;
 use crate::store_file::clients::http_client::ExchangeError;
 use crate::store_file::clients::response::{Condition, Pointer, Response};
-use crate::store_file::format::file::RequestLine;
+use crate::store_file::format::file::request::RequestLine;
 use crate::store_file::format::template::{
     MemberScope, NodeScope, Template, node_placeholder_value,
 };

@@ -4,7 +4,7 @@
 mod caches;
 pub(crate) mod cluster;
 pub(crate) mod command;
-pub(crate) mod crash_detection;
+mod crash_detection;
 pub(crate) mod custom_faults;
 pub(crate) mod external;
 pub(crate) mod faults;
@@ -12,16 +12,16 @@ pub(crate) mod first_start;
 pub(crate) mod healing_journal;
 pub(crate) mod host_names;
 #[cfg(target_os = "linux")]
-pub(crate) mod launch;
+mod launch;
 pub(crate) mod leader;
 #[cfg(target_os = "linux")]
 pub(crate) mod namespaces;
 pub(crate) mod own_keys;
 #[cfg(target_os = "linux")]
-pub(super) mod private_view;
+pub(crate) mod private_view;
 #[cfg(target_os = "linux")]
 mod project;
-pub(crate) mod request_stats;
+mod request_stats;
 pub(crate) mod server_command;
 #[cfg(target_os = "linux")]
 mod shared_files;

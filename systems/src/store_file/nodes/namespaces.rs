@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use rashomon_nemesis::hosts::Protection;
+use rashomon_nemesis::internal::inject::hosts::loopback::protection::Protection;
 
 use super::topology::NodeDescription;
 use crate::cluster::managed_cluster::why_root_needs_namespaces;

@@ -8,15 +8,18 @@ use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use rashomon_checker::history::Value;
-use rashomon_harness::operation::{Operation, Outcome, TRANSACTION};
-use rashomon_harness::retry::Attempt;
+use rashomon_harness::embedded::Attempt;
+use rashomon_harness::internal::client::Endpoint;
+use rashomon_harness::internal::client::connection::Connection;
+use rashomon_harness::internal::operation::transaction::TRANSACTION;
+use rashomon_harness::internal::workload::ONE_OBJECT;
+use rashomon_harness::operation::{Operation, Outcome};
+use rashomon_harness::plan::WorkloadName;
 use rashomon_harness::system::{BoxFuture, Client};
-use rashomon_harness::workload::{ONE_OBJECT, WorkloadName};
 use rashomon_nemesis::Node;
 
 use super::cluster::StoreFileCluster;
 use super::external::first_request_id;
-use crate::client::api::{Connection, Endpoint};
 use crate::store_file::clients::smoke_test_filter::map_watch_event_keys;
 use crate::store_file::format::file::File;
 
@@ -268,6 +271,9 @@ impl Connection for KeyPrefixConnection {
 
 #[cfg(test)]
 mod tests {
+    use rashomon_harness::internal::client::Endpoint;
+    use rashomon_harness::internal::client::connection::Connection;
+
     use super::*;
     use crate::store_file::clients::smoke_test_filter::SmokeTestDataFilter;
     use crate::store_file::format::file::tests::file;

@@ -5,10 +5,13 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use rashomon_harness::commands::Commands;
-use rashomon_harness::run::run_dir::is_output_directory;
+use rashomon_harness::internal::run_files::run_dir::is_output_directory;
+use rashomon_harness::internal::workload::commands::Commands;
 use rashomon_nemesis::Node;
-use rashomon_nemesis::hosts::{CommandDirectories, ContainerFiles, Project};
+use rashomon_nemesis::internal::inject::hosts::confinement::container_files::ContainerFiles;
+use rashomon_nemesis::internal::inject::hosts::confinement::project_overlay::{
+    CommandDirectories, Project,
+};
 
 use super::cluster::StoreFileCluster;
 use crate::cluster::managed_cluster::data_directory;

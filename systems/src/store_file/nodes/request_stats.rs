@@ -10,13 +10,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use rashomon_harness::embedded::Attempt;
+use rashomon_harness::internal::client::Endpoint;
+use rashomon_harness::internal::client::connection::Connection;
+use rashomon_harness::internal::workload;
 use rashomon_harness::operation::Operation;
-use rashomon_harness::retry::Attempt;
 use rashomon_harness::system::BoxFuture;
-use rashomon_harness::workload;
 use rashomon_nemesis::Node;
-
-use crate::client::api::{Connection, Endpoint};
 
 /// A request counts as stalled once it has been pending this long, which is half of the default
 /// operation timeout.
@@ -243,6 +243,8 @@ impl Connection for CountingConnection {
 
 #[cfg(test)]
 mod tests {
+    use rashomon_nemesis::Node;
+
     use super::*;
 
     /// Returns the effect of a fault, given how many of 100 requests failed `before` it and how

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use rashomon_harness::run::inputs::files_below;
+use rashomon_harness::internal::run_files::inputs::saving::files_below;
 
 /// The extensions of the files that nodes write without reading each other's.
 const UNSHARED_EXTENSIONS: [&str; 4] = ["err", "log", "out", "pid"];

@@ -4,16 +4,19 @@
 
 use std::time::{Duration, Instant};
 
-#[cfg(target_os = "linux")]
-use rashomon_harness::run::orders::{Reply, Task};
-use rashomon_harness::system::{BoxFuture, SystemError, redaction, transcript};
-#[cfg(target_os = "linux")]
-use rashomon_nemesis::Node;
+use rashomon_harness::internal::client::status::NotServing;
+use rashomon_harness::internal::client::{Endpoint, Endpoints, unknown_action};
+use rashomon_harness::internal::run_files::{redaction, transcript};
+use rashomon_harness::system::{BoxFuture, SystemError};
 
 use super::cluster::StoreFileCluster;
-use crate::client::api::{Endpoint, Endpoints, NotServing, unknown_action};
 use crate::store_file::format::file::{NodeSelector, Step};
 use crate::store_file::format::template::node_placeholder_value;
+
+#[cfg(target_os = "linux")]
+use rashomon_harness::internal::run::orders::{Reply, Task};
+#[cfg(target_os = "linux")]
+use rashomon_nemesis::Node;
 
 /// Timeout for a node to become ready, or for a step to succeed. It is long, so that a busy machine
 /// does not cause a spurious failure.
@@ -220,10 +223,14 @@ async fn retry_until_ok<'a>(
 #[cfg(target_os = "linux")]
 pub(crate) async fn change_members(
     store: &StoreFileCluster,
-    request: crate::cluster::managed_cluster::MembershipRequest,
+    request: crate::cluster::managed_cluster::database::MembershipRequest,
 ) -> Reply {
-    let crate::cluster::managed_cluster::MembershipRequest { at, task, target, mut members } =
-        request;
+    let crate::cluster::managed_cluster::database::MembershipRequest {
+        at,
+        task,
+        target,
+        mut members,
+    } = request;
     let steps = match task {
         Task::Add(_) => &store.file.members.add,
         Task::Remove(_) | Task::Retire(_) => {

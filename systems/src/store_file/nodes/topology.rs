@@ -6,7 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use rashomon_nemesis::Node;
 
 use crate::store_file::containers::compose::Service;
-use crate::store_file::format::file::{RequestLine, Step};
+use crate::store_file::format::file::Step;
+use crate::store_file::format::file::request::RequestLine;
 use crate::store_file::format::ports::Ports;
 use crate::store_file::format::template::{MemberScope, NodeScope, Template};
 

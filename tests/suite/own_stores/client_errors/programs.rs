@@ -2,7 +2,8 @@
 
 use std::net::TcpListener;
 
-use rashomon_harness::workload::{LOCKS, LONG_WATCHES, WorkloadName};
+use rashomon_harness::internal::workload::{LOCKS, LONG_WATCHES};
+use rashomon_harness::plan::WorkloadName;
 
 use super::{assert_outcome, test_and_check};
 use crate::support::{CommandOutput, Need, TestDir};

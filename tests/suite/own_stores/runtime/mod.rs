@@ -21,6 +21,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use rashomon_systems::internal::store_file::containers::compose::keys::supported_compose_keys;
+
 use crate::support::Need;
 use answers::{format_recording, parse_recording};
 use differences::{Comparison, Differences};
@@ -116,7 +118,7 @@ fn every_supported_key_and_image_field_has_a_sample() {
             tested.insert(key);
         }
     }
-    let mut missing = rashomon_systems::supported_compose_keys();
+    let mut missing = supported_compose_keys();
     missing.retain(|key| !tested.contains(key.as_str()));
     assert!(missing.is_empty(), "add samples to tests/data/podman/samples.toml for {missing:?}");
     for field in IMAGE_FIELDS.split(' ') {

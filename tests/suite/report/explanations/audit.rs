@@ -2,10 +2,11 @@
 //!
 //! A sentence of an unknown form is an error, so a new sentence needs a rule here.
 
-use rashomon_checker::history::{Operation, Outcome, Value};
-use rashomon_harness::cause::{Case, Cause};
-use rashomon_harness::results::OperationLine;
-use rashomon_harness::run::fault_log::{FaultSpan, LeaderChange};
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::history::operation::{Operation, Outcome};
+use rashomon_checker::internal::verdict::counterexample::OperationLine;
+use rashomon_harness::internal::judge::cause::{Case, Cause};
+use rashomon_harness::internal::run::fault_log::{FaultSpan, LeaderChange};
 use rashomon_nemesis::{Action, NodeFault};
 
 /// The words with which a clause about a node can begin.

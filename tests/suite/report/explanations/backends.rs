@@ -1,10 +1,13 @@
 //! Tests the explanation of a violation that a node behind the clients' node caused.
 
-use rashomon_checker::history::{Format, History, read_bytes};
-use rashomon_checker::linearizability::{Options, Verdict, check};
-use rashomon_checker::verdict::Counterexample;
-use rashomon_harness::cause::{Case, Cause};
-use rashomon_harness::judge::coverage;
+use rashomon_checker::history::Format;
+use rashomon_checker::internal::history::read::read_bytes;
+use rashomon_checker::internal::linearizability::check;
+use rashomon_checker::internal::linearizability::verdict::Verdict;
+use rashomon_checker::internal::verdict::counterexample::Counterexample;
+use rashomon_checker::{History, Options};
+use rashomon_harness::internal::judge::cause::{Case, Cause};
+use rashomon_harness::internal::judge::coverage::coverage;
 
 /// A history in which n1 loses a write while n2 has the fault `VERB`. Times are in milliseconds.
 const HISTORY: &str = r#"{"process":0,"type":"invoke","f":"read","value":null,"node":"FIRST","time":500ms}

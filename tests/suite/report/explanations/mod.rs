@@ -8,17 +8,18 @@ mod store_files;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use rashomon::zoo;
-use rashomon_checker::history::{Event, History};
-use rashomon_harness::cause::{Case, Cause, Statement};
-use rashomon_harness::judge::coverage;
-use rashomon_harness::results::VerdictKind;
-use rashomon_harness::run::fault_log::{self, FaultSpan, Impact, Injected};
+use rashomon::internal::zoo;
+use rashomon_checker::internal::history::event::Event;
+use rashomon_checker::{History, VerdictKind};
+use rashomon_harness::internal::judge::cause::{Case, Cause, Statement};
+use rashomon_harness::internal::judge::coverage::coverage;
+use rashomon_harness::internal::run::fault_log::{self, FaultSpan, Impact, Injected};
 use rashomon_nemesis::Node;
-use rashomon_simulator::RecordOptions;
-use rashomon_simulator::random_faults::RandomFault;
-use rashomon_simulator::verdict::{CheckedRun, run_seed};
-use rashomon_stores::catalogue::Store;
+use rashomon_simulator::internal::faults::random_faults::RandomFault;
+use rashomon_simulator::internal::output::recorded::RecordOptions;
+use rashomon_simulator::internal::verdict::check::run_seed;
+use rashomon_simulator::verdict::CheckedRun;
+use rashomon_stores::internal::catalogue::Store;
 
 use crate::support::TestDir;
 use audit::Audit;

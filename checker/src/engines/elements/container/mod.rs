@@ -19,28 +19,27 @@
 
 mod interval_coverage;
 mod matching;
-mod narrowing;
-pub(super) mod priority_queue;
-pub(super) mod queue;
+pub(crate) mod narrowing;
+pub(crate) mod priority_queue;
+pub(crate) mod queue;
 mod recorded;
-pub(super) mod stack;
+pub(crate) mod stack;
 
 use std::cell::OnceCell;
 use std::collections::VecDeque;
 
 use super::run_engine;
-use super::search::{Answer, Effort, order_or_first_violation};
+use super::search::first_violation::{Answer, Effort, order_or_first_violation};
 use crate::common::bisect::{Probe, first_failure};
-use crate::engines::{Budget, BudgetMeter, Outcome, Problem, Resource};
-use crate::history::NEVER;
-use crate::model::objects::container_items::{EmptyRemoval, Item, Items};
-use crate::model::{Call, Container, ContainerOperation, Discipline};
+use crate::history::operation::NEVER;
+use crate::model::Call;
+use crate::model::budget::{Budget, BudgetMeter, Resource};
+use crate::model::objects::container::{Container, ContainerOperation, Discipline};
+use crate::model::objects::container_items::{Item, Items};
+use crate::model::problem::{Outcome, Problem};
+use ContainerOperation::{Put, Take, TakeUnknown};
 use matching::{Matcher, Pair};
 use recorded::RecordedHistory;
-
-pub(crate) use narrowing::narrow;
-
-use ContainerOperation::{Put, Take, TakeUnknown};
 
 /// Estimated memory use per operation, in bytes. It covers the operation's events, two
 /// representations of its item, a hash table entry, and entries in sorted lists.

@@ -10,13 +10,13 @@
 use rustc_hash::FxHashMap;
 
 use super::{ContainerCheck, NONE};
-use crate::engines::Budget;
 use crate::engines::elements::narrowing::{Selection, select_groups};
-use crate::engines::elements::search::{Answer, Effort};
+use crate::engines::elements::search::first_violation::{Answer, Effort};
 use crate::engines::elements::timeline::timeline;
-use crate::history::NEVER;
-use crate::model::{Call, ContainerOperation, Discipline};
-
+use crate::history::operation::NEVER;
+use crate::model::Call;
+use crate::model::budget::Budget;
+use crate::model::objects::container::{ContainerOperation, Discipline};
 use ContainerOperation::{Put, Take, TakeNothing, TakeUnknown};
 
 /// Limit on the search steps for all tests together: a fixed amount, and an amount per operation.

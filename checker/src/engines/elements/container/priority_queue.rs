@@ -10,9 +10,10 @@
 //! Processing items one at a time by priority is due to Lee & Mathur, "Efficient
 //! decrease-and-conquer linearizability monitoring", OOPSLA 2025.
 
-use super::{Items, NONE};
-use crate::history::NEVER;
-use crate::model::Priority;
+use super::NONE;
+use crate::history::operation::NEVER;
+use crate::model::objects::container_items::Items;
+use crate::model::objects::priority_queue::Priority;
 
 /// Finds a linearization of a priority queue's history, and calls `emit` with each operation's
 /// index in that order. Returns `false` if there is none.

@@ -11,7 +11,8 @@
 //! Items enqueued before that instant are also dequeued before it, and the rest come later. Such
 //! instants therefore split the items into consecutive *sections*.
 
-use super::{Item, Items, NONE};
+use super::NONE;
+use crate::model::objects::container_items::{Item, Items};
 
 /// Finds a linearization of a queue's history, and calls `emit` with each operation's index in that
 /// order. Returns `false` if there is none.

@@ -4,11 +4,12 @@ use std::hash::Hash;
 
 use rustc_hash::FxHashMap;
 
-use super::{EmptyRemoval, Item, Items, NONE};
+use super::NONE;
 use crate::engines::elements::timeline::{Event, timeline};
-use crate::history::NEVER;
-use crate::model::{Call, ContainerOperation};
-
+use crate::history::operation::NEVER;
+use crate::model::Call;
+use crate::model::objects::container::ContainerOperation;
+use crate::model::objects::container_items::{EmptyRemoval, Item, Items};
 use ContainerOperation::{Put, Take, TakeNothing, TakeUnknown};
 
 /// The history of a queue or stack as it was recorded, grouped by item. Indeterminate operations

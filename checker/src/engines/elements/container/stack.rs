@@ -14,9 +14,10 @@
 //! The result that the spans alone decide linearizability is due to Lee & Mathur, "Efficient
 //! decrease-and-conquer linearizability monitoring", OOPSLA 2025.
 
+use super::NONE;
 use super::interval_coverage::IntervalCoverage;
-use super::{EmptyRemoval, Items, NONE};
-use crate::history::NEVER;
+use crate::history::operation::NEVER;
+use crate::model::objects::container_items::{EmptyRemoval, Items};
 
 /// Finds a linearization of a stack's history, and calls `emit` with each operation's index in that
 /// order. Returns `false` if there is none.

@@ -15,13 +15,14 @@ use std::ops::RangeInclusive;
 
 use super::subset_sums::{Group, for_each_choice, reach};
 use super::{CounterCheck, amount, conventions, observed_sum};
-use crate::engines::Budget;
-use crate::engines::elements::search::{
-    Node, RankSet, Rating, Reserve, Reserved, Space, Successors, Trail,
-};
+use crate::engines::elements::search::persistent::{RankSet, Trail};
+use crate::engines::elements::search::reserve::{Reserve, Reserved};
+use crate::engines::elements::search::{Node, Rating, Space, Successors};
 use crate::engines::elements::timeline::timeline;
-use crate::history::NEVER;
-use crate::model::{Call, CounterOperation, ReturnedSum};
+use crate::history::operation::NEVER;
+use crate::model::Call;
+use crate::model::budget::Budget;
+use crate::model::objects::counter::{CounterOperation, ReturnedSum};
 
 /// Fuel for enumerating the additions before one observer, per unit of breadth, and the
 /// fuel that each successor costs.

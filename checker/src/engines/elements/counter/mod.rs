@@ -13,14 +13,15 @@ mod scan;
 mod subset_sums;
 
 use super::narrowing::{Selection, select_groups};
-use super::search::{self, Answer, Effort, order_or_first_violation};
-use super::{OrderOrViolation, run_engine};
-use crate::engines::{Budget, Outcome, Problem, Resource};
-use crate::history::NEVER;
-use crate::model::{Call, Counter, CounterOperation, ReturnedSum, Specification, Sum};
-use choices::Choices;
-
+use super::search::first_violation::{Answer, Effort, order_or_first_violation};
+use super::{OrderOrViolation, run_engine, search};
+use crate::history::operation::NEVER;
+use crate::model::budget::{Budget, Resource};
+use crate::model::objects::counter::{Counter, CounterOperation, ReturnedSum, Sum};
+use crate::model::problem::{Outcome, Problem};
+use crate::model::{Call, Specification};
 use CounterOperation::{Add, AddAndTell, Read};
+use choices::Choices;
 
 type CounterCall = Call<CounterOperation>;
 

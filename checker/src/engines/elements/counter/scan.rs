@@ -11,8 +11,9 @@ use std::collections::BinaryHeap;
 use super::{amount, observed_sum};
 use crate::engines::elements::OrderOrViolation;
 use crate::engines::elements::timeline::timeline;
-use crate::history::NEVER;
-use crate::model::{Call, CounterOperation, ReturnedSum};
+use crate::history::operation::NEVER;
+use crate::model::Call;
+use crate::model::objects::counter::{CounterOperation, ReturnedSum};
 
 /// Scans `calls` from the sum `start`. `unit` must divide all amounts, and have their sign. The order
 /// is a linearization only if no amount is more than one unit, and no addition returns the sum.

@@ -1,8 +1,8 @@
 //! Finds the first completion after which a history is not linearizable, by checking its prefixes.
 
 use crate::common::bisect::{Probe, first_failure};
-use crate::engines::Resource;
-use crate::history::NEVER;
+use crate::history::operation::NEVER;
+use crate::model::budget::Resource;
 
 /// A history with at most this many completions is left to the general engine if its first violation
 /// is in doubt. For a longer one, any proved violation is reported.

@@ -9,19 +9,16 @@
 //! Dropping states can lose a linearization, but cannot invent one. So the search refutes a history
 //! only if it runs out of states without having dropped any since the first layer.
 
-mod first_violation;
-mod persistent;
-mod reserve;
+pub(crate) mod first_violation;
+pub(crate) mod persistent;
+pub(crate) mod reserve;
 
 use std::hash::{BuildHasher, Hash};
 
 use rustc_hash::FxBuildHasher;
 
-use crate::engines::{Budget, BudgetMeter, Resource};
-
-pub(super) use first_violation::{Answer, Effort, order_or_first_violation};
-pub(super) use persistent::{Link, RankSet, Trail};
-pub(super) use reserve::{Reserve, Reserved};
+use crate::model::budget::{Budget, BudgetMeter, Resource};
+use first_violation::{Answer, Effort};
 
 /// Number of states kept in a layer at which the search has not failed.
 const NARROW: usize = 4;

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use super::RankSet;
+use super::persistent::RankSet;
 
 /// An indeterminate operation. Those of one class are interchangeable.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

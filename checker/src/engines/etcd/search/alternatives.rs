@@ -2,13 +2,13 @@
 
 use super::{Scope, Search};
 use crate::common::sort;
-use crate::engines::Resource;
 use crate::engines::etcd::Tables;
 use crate::engines::etcd::conflict::{Conflict, Reasons};
 use crate::engines::etcd::guidance::Rank;
 use crate::engines::etcd::pool::ClassId;
 use crate::engines::etcd::resources::ResourceId;
 use crate::engines::etcd::schedule::lease_of;
+use crate::model::budget::Resource;
 use crate::model::etcd::Request;
 use crate::model::etcd::server::ServerState;
 

@@ -22,7 +22,7 @@ use super::guidance::Guidance;
 use super::pool::ClassId;
 use super::schedule::Placement;
 use super::{NoOrder, Tables};
-use crate::engines::{Budget, BudgetMeter, Resource};
+use crate::model::budget::{Budget, BudgetMeter, Resource};
 use crate::model::etcd::server::{Change, ServerState};
 use crate::model::etcd::{EtcdOperation, Request};
 

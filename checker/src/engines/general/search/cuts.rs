@@ -13,7 +13,7 @@ use super::super::metadata::OperationMetadata;
 use super::super::timeline::{is_bit_set, set_bit_indices};
 use super::super::transition_cache::InternedModel;
 use super::{DepthFirstSearch, NONE};
-use crate::engines::{Budget, Resource};
+use crate::model::budget::{Budget, Resource};
 
 /// A cut is given up if more pending operations than this may have taken effect before it. The
 /// caller may have to try all their orders.

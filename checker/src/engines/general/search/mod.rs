@@ -1,10 +1,7 @@
 //! The depth-first search for a linearization that works for any model.
 
-pub(super) mod cuts;
+pub(crate) mod cuts;
 mod shortcuts;
-
-use cuts::CutRecorder;
-use shortcuts::Shortcuts;
 
 use super::independence::{ALL_GROUPS, GroupSet};
 use super::memo::{InsertOutcome, MemoTable, SearchConfiguration};
@@ -13,7 +10,10 @@ use super::order_heuristic::OrderHeuristic;
 use super::timeline::{Event, PendingOperations, Timeline, is_bit_set, set_bit, set_bit_indices};
 use super::transition_cache::{InternedModel, START_STATE, TransitionCache};
 use super::turns::{Attempt, Progress};
-use crate::engines::{Budget, BudgetMeter, Outcome, Resource};
+use crate::model::budget::{Budget, BudgetMeter, Resource};
+use crate::model::problem::Outcome;
+use cuts::CutRecorder;
+use shortcuts::Shortcuts;
 
 /// Checks whether the operations are linearizable. States in the result are interned IDs.
 pub(super) fn decide(

@@ -7,9 +7,9 @@ use super::super::starvation::ValueUses;
 use super::super::timeline::{PendingOperations, is_bit_set, set_bit_indices};
 use super::super::transition_cache::InternedModel;
 use super::{DepthFirstSearch, FrameStage};
-use crate::engines::Budget;
 use crate::engines::rationing::Rationing;
 use crate::model::Accesses;
+use crate::model::budget::Budget;
 
 /// The patience of [`Rationing`], in events. It is the fastest for counters (`benches/check.py`).
 const RATIONING_PATIENCE: usize = 64;

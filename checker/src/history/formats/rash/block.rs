@@ -257,7 +257,7 @@ mod tests {
     use rand_chacha::ChaCha8Rng;
 
     use super::*;
-    use crate::history::{Event, Process};
+    use crate::history::event::{Event, Process};
 
     fn random_value(rng: &mut impl Rng, depth: usize) -> Value {
         match rng.random_range(0..if depth > 2 { 6 } else { 8 }) {

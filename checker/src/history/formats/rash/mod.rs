@@ -43,7 +43,7 @@ mod block;
 mod frame;
 mod value;
 mod varint;
-mod writer;
+pub mod writer;
 
 use std::io::Read;
 
@@ -52,8 +52,6 @@ use crate::history::error::{LocatedProblem, Problem, Warning};
 use crate::history::loading::batch::EventBatch;
 use crate::history::loading::blocks;
 use frame::{BlockReader, VerifiedBlock};
-
-pub use writer::Writer;
 
 /// Magic number of the binary format. Like PNG's, it is not valid text, and it contains CR and LF
 /// so that a transfer that converts line endings is detected.

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use super::varint::{Cursor, DecodeError, put_varint, unzigzag, zigzag};
-use crate::history::Value;
 use crate::history::parsing::syntax::{MAX_DEPTH, MAX_ITEMS};
+use crate::history::value::Value;
 
 const TAG_INT: u64 = 0;
 const TAG_SPECIAL: u64 = 1;

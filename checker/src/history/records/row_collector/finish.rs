@@ -1,11 +1,11 @@
 //! Decides whatever depends on the whole file: outcomes, processes and the order of events.
 
 use super::RowCollector;
-use crate::history::FINAL_READS;
 use crate::history::event::EventType;
 use crate::history::formats::mapping::RecordField;
 use crate::history::formats::unused_fields::UnusedFields;
 use crate::history::loading::batch::{EventBatch, EventRow, InternTables};
+use crate::history::operation::FINAL_READS;
 use crate::history::parsing::syntax::ParseError;
 use crate::history::records::flat_record::{Datum, FlatRecord};
 use crate::history::records::outcomes::{OutcomeCounts, is_zero_value};

@@ -9,7 +9,8 @@ use super::RecordedOperation::{
 };
 use super::is_empty;
 use crate::common::sort;
-use crate::history::{History, NEVER, ValueId};
+use crate::history::operation::{History, NEVER};
+use crate::history::value::intern::ValueId;
 use crate::model::Call;
 
 /// Removes the conditions of those `calls` that found the key different from an empty value, if it

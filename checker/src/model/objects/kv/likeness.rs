@@ -8,7 +8,9 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use super::KvFunction::{self, Append, Cas, Delete};
 use super::is_empty;
 use super::results::written_value;
-use crate::history::{History, Operation, Outcome, Value, ValueId};
+use crate::history::operation::{History, Operation, Outcome};
+use crate::history::value::Value;
+use crate::history::value::intern::ValueId;
 
 /// Number of a key's latest writes among which the source of a result is looked for.
 const RECENT_WRITES: usize = 64;

@@ -15,21 +15,21 @@ pub(crate) mod results;
 
 use std::sync::Arc;
 
-use crate::history::{History, NEVER, Operation, Outcome, Value, ValueId};
+use crate::history::operation::{History, Meaning, NEVER, Operation, Outcome};
+use crate::history::value::Value;
+use crate::history::value::intern::ValueId;
 use crate::model::cause::{Case, Diagnosed, ProvenCause};
-use crate::model::objects::cas_register::decode_cas;
+use crate::model::objects::cas_register::{RegisterOperation, decode_cas};
 use crate::model::problem::{Algorithms, Specialised};
 use crate::model::{
-    Call, CallsOfKey, ModelError, Part, RegisterOperation, Specification, calls_by_key,
-    unknown_function_error,
+    Call, CallsOfKey, ModelError, Part, Specification, calls_by_key, unknown_function_error,
 };
-
-use results::{Meaning, meaning_of};
+use KeyOperation::{Append, Cas, CasMismatch, Get, Put, ReplaceOther};
+use results::meaning_of;
 
 /// Specification of one key of a key-value store.
 #[derive(Clone, Debug)]
-#[doc(hidden)]
-pub struct Kv {
+pub(crate) struct Kv {
     content_type: ContentType,
     /// The contents that gets returned or that were compared, sorted, without any that is a prefix of another. `None` until
     /// [`Specification::focus`] sets it.
@@ -46,8 +46,7 @@ enum ContentType {
 
 /// The content of a key. An empty key holds empty text, the empty list or `nil`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-#[doc(hidden)]
-pub enum Content {
+pub(crate) enum Content {
     /// An opaque value, for keys that are never appended to.
     Whole(ValueId),
     /// Concatenated text.
@@ -61,9 +60,8 @@ pub enum Content {
 
 /// An operation on a key.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-#[doc(hidden)]
 #[non_exhaustive]
-pub enum KeyOperation {
+pub(crate) enum KeyOperation {
     /// A get that returned this content.
     Get(Content),
     /// A put that replaced the content.
@@ -77,8 +75,6 @@ pub enum KeyOperation {
     /// An update that found anything but the first content, and replaced it with the second.
     ReplaceOther(Box<[Content; 2]>),
 }
-
-use KeyOperation::{Append, Cas, CasMismatch, Get, Put, ReplaceOther};
 
 /// An operation with the IDs of its values, whose content type is not known yet.
 #[derive(Clone, Copy, Debug)]

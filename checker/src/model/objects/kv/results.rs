@@ -12,10 +12,10 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use super::KvFunction::{self, Append, Cas, Delete, Put};
 use super::likeness::{Likeness, before_append, is_same, likeness_to_values};
 use super::{found_nothing, is_empty};
+use crate::history::operation::{History, Meaning, Operation, Outcome};
 use crate::history::records::outcome_words::Status;
-use crate::history::{History, Operation, Outcome, Value, ValueId};
-
-pub(crate) use crate::history::Meaning;
+use crate::history::value::Value;
+use crate::history::value::intern::ValueId;
 
 /// The start of the name of each [`Meaning`]. No formatted value starts like this.
 pub(crate) const MEANING_PREFIX: &str = "the ";

@@ -28,8 +28,8 @@
 //! The search across objects is skipped for a model program. A shard lacks the other objects, so it
 //! warns without trying. A history that is being followed keeps all ties only in its final check.
 
-pub(super) mod repair;
-pub(super) mod rows;
+pub(crate) mod repair;
+pub(crate) mod rows;
 
 use std::collections::BTreeMap;
 
@@ -37,12 +37,16 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use self::repair::{Instant, MAX_DEAD_ENDS, ObservedTie, ObservedTies, Repair, Repaired};
 use crate::common::sort;
-use crate::engines::Budget;
-use crate::history::{History, Tie};
-use crate::linearizability::{self, Limit, Options, Verdict, Witness};
-use crate::model::Model;
-use crate::verdict::Report;
+use crate::engines::options::Options;
+use crate::engines::witness::Witness;
+use crate::history::operation::History;
+use crate::history::ties::Tie;
+use crate::linearizability;
+use crate::linearizability::verdict::Verdict;
+use crate::model::budget::{Budget, Limit};
+use crate::model::built_in::Model;
 use crate::verdict::guarantees::LINEARIZABLE;
+use crate::verdict::report::Report;
 use crate::verifier::Accepted;
 
 /// Maximum number of checks in the second stage.

@@ -8,9 +8,10 @@ use std::collections::{BTreeMap, VecDeque};
 
 use rustc_hash::FxHashSet;
 
-use crate::engines::Budget;
-use crate::history::{History, NEVER, OpId, Tie};
-use crate::linearizability::Witness;
+use crate::engines::witness::Witness;
+use crate::history::operation::{History, NEVER, OpId};
+use crate::history::ties::Tie;
+use crate::model::budget::Budget;
 use crate::model::{Call, Part, Specification, Visitor};
 use crate::transactions::graph::graph_algorithms::topological_sort_preferring;
 

@@ -10,10 +10,12 @@ use std::collections::BTreeMap;
 
 use rustc_hash::FxHashSet;
 
-use crate::consistency::{Clocks, Guarantee};
-use crate::engines::Budget;
-use crate::history::{History, Operation, Tie};
-use crate::model::Model;
+use crate::consistency::clocks::Clocks;
+use crate::consistency::guarantee::Guarantee;
+use crate::history::operation::{History, Operation};
+use crate::history::ties::Tie;
+use crate::model::budget::Budget;
+use crate::model::built_in::Model;
 use crate::verdict::advice::caveats::remedy_for_equal_times;
 use crate::verdict::guarantees::{Row, Status, first_violated};
 

@@ -5,18 +5,20 @@ use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 
-use crate::engines::Budget;
-use crate::history::{self, Outcome};
-use crate::linearizability::Limit;
-use crate::transactions::{
-    self, Answer, Contradiction, Decided, ElleAnswer, ElleLevel, History, InvalidHistory,
-    Isolation, Level, MicroOp, Options, Order, Report, Violation, Witness,
-};
-
-use crate::verdict::OperationLine;
+use crate::history::operation::{self, Outcome};
+use crate::model::budget::{Budget, Limit};
+use crate::transactions::check::{self, Decided};
+use crate::transactions::elle_models::{ElleAnswer, ElleLevel};
+use crate::transactions::input::error::InvalidHistory;
+use crate::transactions::input::history::{History, MicroOp};
+use crate::transactions::input::read::operation_of;
+use crate::transactions::level::{Isolation, Level, Order};
+use crate::transactions::report::{self, Answer, Options, Report, Witness};
+use crate::transactions::violation::Violation;
+use crate::verdict::counterexample::OperationLine;
 use crate::verdict::guarantees::{Row, Status};
 use crate::verifier::Accepted;
-use crate::verifier::transactions::verify_within;
+use crate::verifier::transactions::{Contradiction, verify_within};
 
 /// The result of checking a history of transactions.
 #[derive(Debug)]
@@ -113,7 +115,7 @@ pub fn weakest_level_forbidding(anomaly: &str) -> Result<Level, String> {
 /// # Errors
 /// If an operation is not a transaction, or if two transactions add the same element to a set.
 pub fn check(
-    history: &history::History,
+    history: &operation::History,
     (given, others): (&[Level], &[Level]),
     certify: bool,
 ) -> Result<IsolationResult, InvalidHistory> {
@@ -126,7 +128,7 @@ pub fn check(
 /// Adds to each violation the operations of `history` that take part in it.
 pub(crate) fn attach_violating_operations(
     rows: &mut [Row],
-    history: &history::History,
+    history: &operation::History,
     transactions: &History,
 ) {
     for row in rows {
@@ -134,16 +136,14 @@ pub(crate) fn attach_violating_operations(
         row.operations = violation
             .transactions
             .iter()
-            .filter_map(|participant| {
-                transactions::operation_of(history, transactions, participant.index)
-            })
+            .filter_map(|participant| operation_of(history, transactions, participant.index))
             .map(|id| OperationLine::of(history, id))
             .collect();
     }
 }
 
 /// Like [`check`], for a history that is already in the form of transactions.
-pub fn check_transactions(
+fn check_transactions(
     history: &History,
     (given, others): (&[Level], &[Level]),
     certify: bool,
@@ -210,7 +210,7 @@ pub(crate) fn check_within(
         Limit::Steps(_) => Options::default().steps,
     };
     let options = Options { up_to, steps, memory: budget.memory() };
-    let decided = transactions::check_within(history, &options, &required, budget);
+    let decided = check::check_within(history, &options, &required, budget);
     // If no committed transaction read anything, no isolation level could have been violated.
     let is_tested = history.has_predicate_reads()
         || history.transactions().any(|transaction| {
@@ -233,7 +233,7 @@ pub(crate) fn check_within(
             },
         }
     }));
-    let no_order = history.lacks_invocations.then(|| transactions::Limit::NoTimes.to_string());
+    let no_order = history.lacks_invocations.then(|| report::Limit::NoTimes.to_string());
     for row in rows.iter_mut().filter(|row| no_order.is_some() && row.why == no_order) {
         let why = "the history has no invocation events, so the order of transactions that this \
                    level needs cannot be checked; try a weaker order, as in -c serializable";

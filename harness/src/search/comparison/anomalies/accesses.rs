@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use rashomon_checker::history::{History, Operation, Outcome, Value};
+use rashomon_checker::History;
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::history::operation::{Operation, Outcome};
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::{is_final, succeeded};
-use crate::operation::{TRANSACTION, steps};
-use crate::run::Worker;
+use crate::operation::transaction::{TRANSACTION, steps};
+use crate::run::clients::Worker;
 
 /// The accesses to each key, in the order of their invocations.
 pub(super) type AccessesByKey<'a> = BTreeMap<Option<Value>, Vec<Access<'a>>>;

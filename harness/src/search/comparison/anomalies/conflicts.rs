@@ -2,13 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use rashomon_checker::history::{History, OpId, Operation, Value};
+use rashomon_checker::History;
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::history::operation::{OpId, Operation};
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use super::AnomalyKind::{LongFork, LostUpdate, WriteSkew};
 use super::accesses::{Access, AccessesByKey, OperationsByValue, writers_by_value};
+use super::kind::AnomalyKind::{LongFork, LostUpdate, WriteSkew};
 use super::tally::Tally;
-use crate::operation::{TRANSACTION, steps};
+use crate::operation::transaction::{TRANSACTION, steps};
 
 /// The keys that a transaction read, by their indices in [`AccessesByKey`].
 #[derive(Default)]

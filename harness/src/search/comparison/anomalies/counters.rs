@@ -5,15 +5,18 @@
 
 use std::ops::RangeInclusive;
 
-use rashomon_checker::history::{History, Operation, Outcome, Value};
+use rashomon_checker::History;
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::common::sort;
+use rashomon_checker::internal::history::operation::{Operation, Outcome};
 use rustc_hash::FxHashMap;
 
-use super::AnomalyKind::{MissedOwnWrite, StaleRead, WrongTotal};
 use super::accesses::{self, Access, AccessesByKey};
+use super::kind::AnomalyKind::{MissedOwnWrite, StaleRead, WrongTotal};
 use super::tally::Tally;
 use super::unknown_form;
-use crate::operation::field;
-use crate::workload::bank::ACCOUNTS;
+use crate::operation::functions::field;
+use crate::workload::transactions::bank::ACCOUNTS;
 
 pub(super) fn find_in_counters(history: &History, tally: &mut Tally) -> Result<(), String> {
     tally.look_for(&[StaleRead, MissedOwnWrite, WrongTotal]);
@@ -123,8 +126,8 @@ fn find_in_counter<'a>(accesses: &[Access<'a>], tally: &mut Tally) -> Result<(),
             acknowledged.extend(access.is_acknowledged_write().then_some(update));
         }
     }
-    rashomon_checker::sort::by(&mut invoked, |update| update.operation.call());
-    rashomon_checker::sort::by(&mut acknowledged, |update| update.operation.ret());
+    sort::by(&mut invoked, |update| update.operation.call());
+    sort::by(&mut acknowledged, |update| update.operation.ret());
     let invoked_sums = Sums::of_prefixes(&invoked);
     let acknowledged_sums = Sums::of_prefixes(&acknowledged);
     let mut sessions: FxHashMap<u64, Session<'a>> = FxHashMap::default();

@@ -2,9 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use rashomon_checker::history::{History, Operation, Outcome, Value};
+use rashomon_checker::History;
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::history::operation::{Operation, Outcome};
 
-use super::AnomalyKind::{LostLease, RevivedLease};
+use super::kind::AnomalyKind::{LostLease, RevivedLease};
 use super::succeeded;
 use super::tally::Tally;
 

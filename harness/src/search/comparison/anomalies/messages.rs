@@ -3,15 +3,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rashomon_checker::history::{History, Operation, Outcome, Value};
+use rashomon_checker::History;
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::history::operation::{Operation, Outcome};
 use rustc_hash::FxHashMap;
 
-use super::AnomalyKind::{
+use super::kind::AnomalyKind::{
     DuplicateId, DuplicateMessage, LostMessage, MissedMessage, ReorderedMessage,
 };
 use super::tally::Tally;
 use super::{is_final, succeeded, unknown_form};
-use crate::operation::field;
+use crate::operation::functions::field;
 
 /// The operations that sent and delivered one message.
 #[derive(Default)]

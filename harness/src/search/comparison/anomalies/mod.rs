@@ -14,7 +14,7 @@
 mod accesses;
 mod conflicts;
 mod counters;
-mod kind;
+pub mod kind;
 mod leases;
 mod messages;
 mod registers;
@@ -25,16 +25,20 @@ mod tests;
 
 use std::collections::BTreeMap;
 
-use rashomon_checker::history::{History, Operation, Outcome};
+use rashomon_checker::History;
+use rashomon_checker::internal::history::operation::{Operation, Outcome};
+use rashomon_checker::internal::verdict::counterexample::OperationLine;
 use rustc_hash::FxHashSet;
 use serde::Serialize;
 
 use super::hierarchy::Example;
 use crate::judge::Judged;
-use crate::operation::{TRANSACTION, is_read, observes_state};
-use crate::results::{OperationLine, Results};
-use crate::run::FINAL_READERS;
-pub use kind::AnomalyKind;
+use crate::operation::functions::{is_read, observes_state};
+use crate::operation::transaction::TRANSACTION;
+use crate::results::Results;
+use crate::run::final_readers::FINAL_READERS;
+use crate::workload::transactions::bank::WORKLOAD;
+use kind::AnomalyKind;
 use tally::Tally;
 
 /// The occurrences of one kind of anomaly.
@@ -94,7 +98,7 @@ const FINDERS: [Finder; 11] = [
         find: counters::find_in_counters,
     },
     Finder {
-        models: &[crate::workload::bank::WORKLOAD.model],
+        models: &[WORKLOAD.model],
         functions: &["read", "transfer"],
         find: counters::find_in_bank,
     },

@@ -3,12 +3,15 @@
 //! A read misses a write if every write that it may have returned had completed before that write
 //! was invoked. A read of siblings returns several writes.
 
-use rashomon_checker::history::{History, Operation, Value};
+use rashomon_checker::History;
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::common::sort;
+use rashomon_checker::internal::history::operation::Operation;
 use rustc_hash::FxHashMap;
 
-use super::AnomalyKind::{BackwardRead, LostWrite, MissedOwnWrite, StaleRead};
 use super::accesses::{self, Access};
 use super::conflicts;
+use super::kind::AnomalyKind::{BackwardRead, LostWrite, MissedOwnWrite, StaleRead};
 use super::tally::Tally;
 
 /// The operations that may have written one value to a key. A workload that repeats its values has
@@ -24,7 +27,7 @@ type SourcesByValue<'a, 'v> = FxHashMap<&'v Value, Sources<'a>>;
 
 impl<'a> Sources<'a> {
     fn new(mut writes: Vec<Operation<'a>>) -> Self {
-        rashomon_checker::sort::by(&mut writes, |write| write.call());
+        sort::by(&mut writes, |write| write.call());
         let mut last_completed: Vec<Operation<'a>> = Vec::new();
         for write in &writes {
             last_completed.push(completed_last(last_completed.last().copied(), *write));
@@ -110,7 +113,7 @@ fn find_stale_reads<'a>(
     tally: &mut Tally,
 ) {
     let mut writes = acknowledged_writes(accesses);
-    rashomon_checker::sort::by(&mut writes, |write| write.ret());
+    sort::by(&mut writes, |write| write.ret());
     // For each prefix of `writes`, the one that was invoked last.
     let mut latest: Vec<Operation<'a>> = Vec::new();
     for write in &writes {

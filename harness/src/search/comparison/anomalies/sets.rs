@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use rashomon_checker::history::{History, Operation, Value};
+use rashomon_checker::History;
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::history::operation::Operation;
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use super::AnomalyKind::{BackwardRead, LostWrite, MissedOwnWrite, StaleRead};
 use super::accesses::{self, Access};
+use super::kind::AnomalyKind::{BackwardRead, LostWrite, MissedOwnWrite, StaleRead};
 use super::tally::Tally;
 use super::{conflicts, unknown_form};
 

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use rashomon_checker::history::{OpId, Operation};
+use rashomon_checker::internal::history::operation::{OpId, Operation};
 use rustc_hash::FxHashSet;
 
-use super::{AnomalyKind, is_final};
+use super::is_final;
+use super::kind::AnomalyKind;
 
 /// The anomalies of one history. Kinds that do not apply to its workload are in neither map.
 #[derive(Debug, Default)]

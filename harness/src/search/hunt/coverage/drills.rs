@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
-use rashomon_nemesis::CrashPoint;
+use rashomon_nemesis::internal::language::fault::crash_point::CrashPoint;
 use serde::{Deserialize, Serialize};
 
 use super::point_coverage::{Anchor, CrashPointCoverage, any_disk_call};
 use crate::search::hunt::SEEDS_PER_HUNT;
-use crate::search::hunt::drill::{Activity, Drill, FIRST_DRILLS, Method};
+use crate::search::hunt::drill::activity::Activity;
+use crate::search::hunt::drill::{Drill, FIRST_DRILLS, Method};
 use crate::search::hunt::outcome::Outcome;
 use crate::search::hunt::timeline::step::StepExt;
 use crate::search::hunt::trial::Trial;

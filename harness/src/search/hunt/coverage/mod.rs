@@ -1,7 +1,7 @@
 //! Counts what the runs of a hunt have tested.
 
-pub(crate) mod drills;
+pub mod drills;
 pub(crate) mod point_coverage;
-pub(crate) mod properties;
+pub mod properties;
 pub(crate) mod tally;
 pub(crate) mod untested;

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use rashomon_nemesis::{CrashPoint, SeenPoint};
+use rashomon_nemesis::internal::language::fault::crash_point::{CrashPoint, SeenPoint};
 
-use crate::search::hunt::drill::Activity;
+use crate::search::hunt::drill::activity::Activity;
 use crate::search::hunt::summary::PointCounts;
 use crate::search::hunt::trial::Trial;
 
@@ -282,6 +282,8 @@ impl CrashPointCoverage {
 
 #[cfg(test)]
 mod tests {
+    use rashomon_nemesis::internal::language::fault::crash_point::CrashPoint;
+
     use super::*;
 
     #[test]

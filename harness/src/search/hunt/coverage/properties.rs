@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use rashomon_checker::internal::common::sort;
 use serde::{Deserialize, Serialize};
 
-use crate::workload::commands::{Properties, PropertyKind, PropertyStatus};
+use crate::workload::commands::properties::{Properties, PropertyKind, PropertyStatus};
 
 /// The result of one property in one run.
 pub(crate) type PropertyResult = (PropertyKind, String, PropertyStatus);
@@ -68,7 +69,7 @@ impl PropertyTally {
             ..it.clone()
         };
         let mut properties = Vec::from_iter(self.properties.values().map(complete));
-        rashomon_checker::sort::by(&mut properties, |property| property.status);
+        sort::by(&mut properties, |property| property.status);
         properties
     }
 }

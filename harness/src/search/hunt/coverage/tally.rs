@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 
 use super::drills::DrillTally;
 use super::properties::PropertyTally;
-use crate::search::campaign::Ending;
 use crate::search::hunt::state::Entry;
 use crate::search::hunt::timeline::step::StepExt;
 use crate::search::hunt::trial::Trial;
+use crate::search::triage::record::Ending;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Tally {

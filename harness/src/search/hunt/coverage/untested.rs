@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use rashomon_checker::verdict::{Finding, FindingKind};
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 use serde::{Deserialize, Serialize};
 
 use crate::judge::fault_kinds::{self, Kinds, SUSPEND};
-use crate::search::campaign::Ending;
-use crate::search::hunt::search_space::{Choices, Omission};
-use crate::search::hunt::{Entry, Hunt};
+use crate::search::hunt::search_space::Choices;
+use crate::search::hunt::search_space::omission::Omission;
+use crate::search::hunt::state::{Entry, Hunt};
+use crate::search::triage::record::Ending;
 
 const MORE_TIME: &str = "use a longer --time-budget";
 

@@ -2,10 +2,10 @@
 
 use std::fmt;
 
-use rashomon_nemesis::Fault;
+use rashomon_nemesis::internal::language::fault::Fault;
 use serde::{Deserialize, Serialize};
 
-use crate::search::hunt::search_space::{StoreConfig, TRANSFER_LEADER, UPGRADE};
+use crate::search::hunt::search_space::store_config::{StoreConfig, TRANSFER_LEADER, UPGRADE};
 use crate::search::hunt::timeline::step::{Step, StepExt};
 use crate::search::hunt::walk::takes_out_of_service;
 

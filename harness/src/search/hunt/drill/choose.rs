@@ -4,16 +4,19 @@ use std::collections::BTreeSet;
 
 use rand::RngExt;
 use rand::seq::IndexedRandom;
+use rashomon_checker::internal::common::sort;
 
+use super::activity::Activity;
 use super::stage::{Load, Stage};
-use super::{Activity, Drill, Method};
+use super::{Drill, Method};
 use crate::judge::fault_kinds::{KILL, POWER_LOSS};
 use crate::search::hunt::coverage::point_coverage::Anchor;
 use crate::search::hunt::generate::{Generator, Settings, Timers};
-use crate::search::hunt::search_space::{StoreConfig, drill_weight};
+use crate::search::hunt::search_space::drill_weight;
+use crate::search::hunt::search_space::store_config::StoreConfig;
 use crate::search::hunt::timeline::step::StepExt;
 use crate::search::hunt::trial::Trial;
-use crate::workload::WorkloadName;
+use crate::workload::name::WorkloadName;
 
 /// Share of the drills that use a cluster although their activity needs no peers.
 const CLUSTER_SHARE: f64 = 0.1;
@@ -57,7 +60,7 @@ impl Generator<'_> {
             let cost = self.hunt.tally().drills.cost_of(activity) as f64;
             scored.push(((cost + self.rng.random_range(COST_NOISE)) / weight, activity));
         }
-        rashomon_checker::sort::with(&mut scored, |one, other| one.0.total_cmp(&other.0));
+        sort::with(&mut scored, |one, other| one.0.total_cmp(&other.0));
         scored.into_iter().map(|(_, activity)| activity).collect()
     }
 

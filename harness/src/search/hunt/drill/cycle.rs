@@ -6,18 +6,22 @@ use std::time::Duration;
 use rand::RngExt;
 use rand::seq::{IndexedRandom, IteratorRandom};
 use rand_chacha::ChaCha8Rng;
-use rashomon_nemesis::{
-    CallError, CrashPoint, Directive, Event, Fault, NodeSet, Partition, Pick, Role, Shutdown, Then,
-    When,
-};
+use rashomon_nemesis::Shutdown;
+use rashomon_nemesis::internal::language::directive::{Directive, Then, When};
+use rashomon_nemesis::internal::language::fault::crash_point::{CallError, CrashPoint};
+use rashomon_nemesis::internal::language::fault::{Fault, Partition};
+use rashomon_nemesis::internal::language::nodes::{NodeSet, Pick};
+use rashomon_nemesis::internal::language::role::Role;
+use rashomon_nemesis::internal::language::wait::Event;
 
-use super::{Activity, Drill, Method};
+use super::activity::Activity;
+use super::{Drill, Method};
 use crate::search::hunt::coverage::point_coverage::any_disk_call;
 use crate::search::hunt::generate::round;
-use crate::search::hunt::search_space::{StoreConfig, TRANSFER_LEADER};
+use crate::search::hunt::search_space::store_config::{StoreConfig, TRANSFER_LEADER};
 use crate::search::hunt::timeline::step::{self, Step, StepExt};
 use crate::search::hunt::walk::takes_out_of_service;
-use crate::system::log_uniform;
+use crate::system::variation::log_uniform;
 
 /// The longest wait for an admin action or a membership change.
 const ACTION_DEADLINE: u64 = 10_000;

@@ -10,7 +10,7 @@
 //! | `stage` | the load, length and schedule of a chosen drill |
 //! | `cycle` | the steps of a cycle |
 
-mod activity;
+pub(crate) mod activity;
 mod choose;
 mod cycle;
 mod opening;
@@ -18,7 +18,7 @@ mod stage;
 
 use serde::{Deserialize, Serialize};
 
-pub(crate) use activity::Activity;
+use activity::Activity;
 
 /// Number of runs at the start of a hunt that are drills.
 pub(super) const FIRST_DRILLS: u64 = 6;

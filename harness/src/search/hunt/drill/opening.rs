@@ -2,12 +2,14 @@
 
 use std::cmp::Reverse;
 
+use super::activity::Activity;
 use super::stage::{Load, Stage};
-use super::{Activity, Drill, Method};
+use super::{Drill, Method};
 use crate::judge::fault_kinds::POWER_LOSS;
 use crate::search::hunt::coverage::point_coverage::Anchor;
 use crate::search::hunt::generate::{Generator, Settings, Timers};
-use crate::search::hunt::search_space::{StoreConfig, drill_weight, workload_weight};
+use crate::search::hunt::search_space::store_config::StoreConfig;
+use crate::search::hunt::search_space::{drill_weight, workload_weight};
 use crate::search::hunt::timeline::step::StepExt;
 use crate::search::hunt::trial::Trial;
 

@@ -1,20 +1,25 @@
 //! Turns a chosen drill into a run: its load, its length and its schedule. Times are in milliseconds.
 
-use rashomon_nemesis::{CrashPoint, Directive, Event, Pick, Role, Then, When};
+use rashomon_nemesis::internal::language::directive::{Directive, Then, When};
+use rashomon_nemesis::internal::language::fault::crash_point::CrashPoint;
+use rashomon_nemesis::internal::language::nodes::Pick;
+use rashomon_nemesis::internal::language::role::Role;
+use rashomon_nemesis::internal::language::wait::Event;
 
+use super::activity::Activity;
 use super::cycle::{CycleWriter, Pace, aimed, hold_time, mix_crashes};
-use super::{Activity, CYCLES_MAX, Drill, Method};
+use super::{CYCLES_MAX, Drill, Method};
 use crate::judge::fault_kinds::POWER_LOSS;
 use crate::search::hunt::coverage::point_coverage::Anchor;
 use crate::search::hunt::generate::{
     DRILL, Generator, NO_FAULTS, length_for_commands, round, write_rate,
 };
-use crate::search::hunt::search_space::StoreConfig;
+use crate::search::hunt::search_space::store_config::StoreConfig;
 use crate::search::hunt::timeline::step::{self, Step, StepExt};
 use crate::search::hunt::timeline::{Timeline, WARM_UP};
 use crate::search::hunt::trial::{Setup, Trial};
-use crate::system::log_uniform;
-use crate::workload::WorkloadName;
+use crate::system::variation::log_uniform;
+use crate::workload::name::WorkloadName;
 
 /// Simple bugs show in the first cycles, so the drills of an activity with one method start short.
 const FIRST_LENGTH: u64 = 3_000;

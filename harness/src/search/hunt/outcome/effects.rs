@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use rashomon_nemesis::{Directive, Fault, FaultPlan};
+use rashomon_nemesis::FaultPlan;
+use rashomon_nemesis::internal::language::directive::Directive;
+use rashomon_nemesis::internal::language::fault::Fault;
 
 use crate::judge::fault_kinds::POWER_LOSS;
 use crate::run::crash_points::{ADMIN, DISK_ERROR};

@@ -2,14 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use rashomon_checker::history::{History, Outcome, read_file};
+use rashomon_checker::History;
+use rashomon_checker::internal::history::operation::Outcome;
+use rashomon_checker::internal::history::read::read_file;
 
 use super::effects::Effects;
 use crate::results::Results;
 use crate::run::crash_points::ADMIN;
 use crate::run::fault_log::{FaultSpan, LeaderChange};
-use crate::run::run_dir::RunDir;
-use crate::search::hunt::drill::Activity;
+use crate::run_files::run_dir::RunDir;
+use crate::search::hunt::drill::activity::Activity;
 use crate::search::hunt::trial::Trial;
 
 /// Returns the indices of the interrupting steps of `trial` that took effect too late.
@@ -85,6 +87,8 @@ fn first_answer_after(outage: &FaultSpan, history: &History) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
+    use rashomon_checker::History;
+    use rashomon_checker::internal::history::read::read_file;
     use serde_json::{from_value, json};
 
     use super::*;

@@ -2,32 +2,35 @@
 //! Also determines which steps of the fault schedule took effect.
 
 mod effects;
-mod late;
+pub(crate) mod late;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeSet;
 
-use rashomon_checker::verdict::FindingKind;
+use rashomon_checker::VerdictKind;
+use rashomon_checker::internal::verdict::finding::FindingKind;
+use rashomon_checker::internal::verdict::guarantees::{Row, Status};
 use serde::{Deserialize, Serialize};
 
 use super::coverage::properties::{self, PropertyResult};
 use super::timeline::Timeline;
 use super::timeline::step::{Step, StepExt};
-use crate::guarantees::{Row, Status};
+use crate::judge::Judged;
+use crate::judge::caveat::matching_caveats;
 use crate::judge::fault_kinds::{self, Kinds};
-use crate::judge::violation::{Violation, Waiver};
-use crate::judge::{Judged, matching_caveats};
-use crate::results::{Results, VerdictKind};
+use crate::judge::signature::Signature;
+use crate::judge::violation::{Severity, Violation, Waiver};
+use crate::results::Results;
 use crate::run::fault_log::FaultSpan;
-use crate::run::run_dir::RunDir;
-use crate::search::campaign::{Ending, Record, Signature};
-use crate::search::triage::{Evidence, Ordinary, Severity};
+use crate::run_files::run_dir::RunDir;
+use crate::search::triage::evidence::Evidence;
+use crate::search::triage::node_logs::Ordinary;
+use crate::search::triage::record::{Ending, Record};
 use crate::system::System;
-use crate::workload::commands::Properties;
 use crate::workload::commands::executions::{ExecutionOutcome, Executions};
+use crate::workload::commands::properties::Properties;
 use effects::Effects;
-pub(super) use late::late_steps;
 
 /// Schedule verbs that damage files.
 const FLIP: &str = "flip";
@@ -92,7 +95,7 @@ impl Outcome {
     /// Extracts the outcome from the `results` of a run of `timeline`. A violation that the store's
     /// documentation describes is waived. `record` then reports another violation from the run if
     /// there is one, and is valid otherwise.
-    pub fn of(
+    pub(crate) fn of(
         timeline: &Timeline,
         directory: &RunDir,
         results: &Results,
@@ -120,8 +123,11 @@ impl Outcome {
     }
 
     /// Like [`of`](Self::of), but waives nothing.
-    #[doc(hidden)]
-    pub fn without_excuses(timeline: &Timeline, directory: &RunDir, results: &Results) -> Self {
+    pub(crate) fn without_excuses(
+        timeline: &Timeline,
+        directory: &RunDir,
+        results: &Results,
+    ) -> Self {
         Outcome {
             properties: properties::results_of(&Properties::read(directory)),
             command_ms: median_command_time(directory),
@@ -130,7 +136,6 @@ impl Outcome {
     }
 
     /// Like [`without_excuses`](Self::without_excuses), for a simulated run, which has no files.
-    #[doc(hidden)]
     pub fn of_simulation(timeline: &Timeline, judged: &Judged) -> Self {
         let Judged { results, history } = judged;
         let mut evidence = Evidence::of(results, Some(history));
@@ -167,15 +172,19 @@ impl Outcome {
     }
 
     /// Adds the unusual lines in the logs of `run`. See [`Evidence::add_logs`].
-    #[doc(hidden)]
-    pub fn add_logs(&mut self, run: &RunDir, record: &Record, ordinary: &Ordinary) {
+    pub(crate) fn add_logs(&mut self, run: &RunDir, record: &Record, ordinary: &Ordinary) {
         self.evidence(record).add_logs(run, record, ordinary);
     }
 
     /// Waives the violations in `record` if they followed file corruption that `system` does not
     /// claim to survive. After a bit flip, a store with checksums may stop the damaged node, but
     /// its guarantees must hold and its replicas must stay equal.
-    pub fn excuse_damage(&mut self, timeline: &Timeline, system: &dyn System, record: &mut Record) {
+    pub(crate) fn excuse_damage(
+        &mut self,
+        timeline: &Timeline,
+        system: &dyn System,
+        record: &mut Record,
+    ) {
         let verbs = self.effective_steps(timeline).map(Step::verb);
         let blames: Kinds =
             verbs.filter(|it| [FLIP, TRUNCATE].contains(it)).map(str::to_owned).collect();
@@ -191,8 +200,7 @@ impl Outcome {
 
     /// Returns `timeline` without the faults that the run's waivers blame, or `None` if they blame
     /// none. A kill takes the place of a power loss. A run of that timeline is the *control*.
-    #[doc(hidden)]
-    pub fn control(&self, timeline: &Timeline) -> Option<Timeline> {
+    pub(crate) fn control(&self, timeline: &Timeline) -> Option<Timeline> {
         let blamed =
             Kinds::from_iter(self.evidence.as_ref()?.waivers().flat_map(|it| it.blames.clone()));
         let replace = |step: &Step| match step.kind().filter(|kind| blamed.contains(kind)) {
@@ -239,7 +247,7 @@ impl Outcome {
 
     /// Returns `timeline` without the steps that cannot have mattered: steps after the end of the
     /// run, and crash point steps that never fired.
-    pub fn trimmed(&self, timeline: &Timeline) -> Timeline {
+    pub(crate) fn trimmed(&self, timeline: &Timeline) -> Timeline {
         // The cycles of a drill keep their shape.
         let may_miss =
             |step: &Step| step.follows && timeline.cycle.is_none() || timeline.spacing.is_some();

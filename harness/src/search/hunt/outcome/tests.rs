@@ -1,7 +1,10 @@
-use rashomon_checker::verdict::Finding;
+use rashomon_checker::VerdictKind;
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 use rashomon_nemesis::{FaultPlan, Schedule};
 
 use super::*;
+use crate::judge::signature::Signature;
+use crate::search::triage::record::{Ending, Record};
 use crate::search::triage::tests::run;
 
 const PANIC: &str = "panic: bad checksum";

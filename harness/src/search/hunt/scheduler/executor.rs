@@ -8,10 +8,12 @@ use std::time::{Duration, Instant};
 use crate::judge::Judged;
 use crate::plan::Plan;
 use crate::results::Results;
-use crate::run::run_dir::RunDir;
-use crate::search::campaign::{Cell, Record};
-use crate::search::hunt::{Covered, Minimised, Setup};
-use crate::search::triage::Ordinary;
+use crate::run_files::run_dir::RunDir;
+use crate::search::hunt::minimise::Minimised;
+use crate::search::hunt::summary::Covered;
+use crate::search::hunt::trial::Setup;
+use crate::search::triage::node_logs::Ordinary;
+use crate::search::triage::record::{Cell, Record};
 use crate::system::System;
 
 /// The reasons for which a run on real processes ends before its time limit.

@@ -3,10 +3,11 @@
 
 use std::time::Duration;
 
+use super::executor::Progress;
 use super::minimiser::Minimiser;
 use super::trial_runner::TrialRunner;
-use super::{Hunter, Progress, SchedulerState};
-use crate::search::hunt::{Entry, Hunt, Reproduction};
+use super::{Hunter, SchedulerState};
+use crate::search::hunt::state::{Entry, Hunt, Reproduction};
 
 /// Maximum fraction of the hunt's total job time spent on minimising violations. Violations whose
 /// symptom is already known may use only half of this fraction.

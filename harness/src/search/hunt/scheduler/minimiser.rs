@@ -8,18 +8,22 @@ use rashomon_nemesis::Node;
 
 use super::executor::{Clock, EarlyEnd, Executor};
 use super::trial_runner::TrialRunner;
+use crate::judge::signature::Signature;
 use crate::plan::Plan;
 use crate::results::Results;
-use crate::run::run_dir::RunDir;
-use crate::search::campaign::{self, Ending, Record, Signature};
+use crate::run_files::run_dir::RunDir;
+use crate::search::hunt::minimise::{Attempts, Phase, Simplification, measure, minimise};
+use crate::search::hunt::outcome::Outcome;
+use crate::search::hunt::search_space::Choices;
+use crate::search::hunt::state::{Entry, Hunt, Reproduction};
+use crate::search::hunt::timeline::Timeline;
 use crate::search::hunt::timeline::step::millis;
-use crate::search::hunt::{
-    Attempts, Choices, Entry, Hunt, Outcome, Phase, Reproduction, Setup, Simplification, Timeline,
-    Trial, measure, minimise,
-};
-use crate::search::triage::{Identity, LogWatch};
+use crate::search::hunt::trial::{Setup, Trial};
+use crate::search::triage::identity::Identity;
+use crate::search::triage::node_logs::LogWatch;
+use crate::search::triage::record::{self, Ending, Record};
 use crate::system::System;
-use crate::workload::WorkloadName;
+use crate::workload::name::WorkloadName;
 
 /// Fraction of the time limit spent on trying simpler runs. The rest is spent on measuring how often
 /// the result reproduces the violation.
@@ -305,7 +309,7 @@ pub fn shrink(
     (run, results): (&RunDir, &Results),
     budget: Duration,
 ) -> Reproduction {
-    let (cell, mut trial) = (campaign::Cell::of(plan), Trial::of(plan));
+    let (cell, mut trial) = (record::Cell::of(plan), Trial::of(plan));
     if trial.timeline.names.is_empty() {
         trial.timeline.names = system.node_names();
     }

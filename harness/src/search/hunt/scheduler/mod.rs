@@ -2,10 +2,10 @@
 //! seed, then measures the rates of new findings and minimises them.
 
 mod cpu_load;
-mod executor;
+pub mod executor;
 mod finding_tasks;
-mod minimiser;
-mod stores;
+pub mod minimiser;
+pub mod stores;
 #[cfg(test)]
 mod tests;
 mod trial_runner;
@@ -16,16 +16,17 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::{Choices, Entry, Hunt, Space, Trial};
-use crate::plan::{Capabilities, Plan};
-use crate::search::campaign::{Cell, Ending};
+use super::search_space::{Choices, Space};
+use super::state::{Entry, Hunt};
+use super::trial::Trial;
+use crate::plan::Plan;
+use crate::plan::capabilities::Capabilities;
+use crate::search::triage::record::{Cell, Ending};
 use crate::system::{System, Unsuitable};
 use cpu_load::CpuIdleMeter;
-use executor::Clock;
-pub use executor::{EarlyEnd, Executor, Progress};
+use executor::{Clock, Executor, Progress};
 use finding_tasks::Task;
-pub use minimiser::shrink;
-pub use stores::Stores;
+use stores::Stores;
 use trial_runner::TrialRunner;
 
 /// Time after the budget at which runs in progress are stopped. Stopping takes a few seconds more.

@@ -3,10 +3,10 @@
 use std::fmt;
 use std::sync::Arc;
 
-use crate::search::hunt::search_space::Finder;
-use crate::search::hunt::{Setup, Space};
+use crate::search::hunt::search_space::{Finder, Space};
+use crate::search::hunt::trial::Setup;
 use crate::system::{System, Unsuitable};
-use crate::workload::WorkloadName;
+use crate::workload::name::WorkloadName;
 
 /// A store and its [variants](System::stress_variants).
 #[derive(Clone)]
@@ -60,7 +60,6 @@ impl Stores {
     ///
     /// # Errors
     /// Also fails if the store does not support one of them.
-    #[doc(hidden)]
     pub fn space_of_workloads(
         &self,
         nodes: Option<u16>,
@@ -76,7 +75,7 @@ impl Stores {
             |store: &&dyn System| !has_variations || claims(*store) != claims(self.own());
         let variants = self.all[1..].iter().map(|store| &**store).filter(is_distinct);
         let systems = Vec::from_iter([self.own()].into_iter().chain(variants));
-        Ok(Space::of_workloads(&systems, nodes, workloads)?.with_variations(self.finder))
+        Ok(Space::of(&systems, nodes, workloads)?.with_variations(self.finder))
     }
 
     /// Returns the system for `setup`. That may come from a log, which must not be able to name

@@ -6,11 +6,14 @@ use std::path::Path;
 use super::*;
 use crate::judge::Judged;
 use crate::results::Results;
-use crate::run::run_dir::RunDir;
-use crate::search::campaign::{Record, Shard};
+use crate::run_files::run_dir::RunDir;
+use crate::search::campaign::plan::Shard;
 use crate::search::hunt::plan;
+use crate::search::hunt::scheduler::executor::EarlyEnd;
+use crate::search::hunt::state::Hunt;
 use crate::search::hunt::tests::store_without_checksums;
-use crate::search::triage::Ordinary;
+use crate::search::triage::node_logs::Ordinary;
+use crate::search::triage::record::{Cell, Ending, Record};
 
 /// An executor whose runs never start. It records whether each was traced.
 #[derive(Default)]

@@ -1,25 +1,28 @@
 //! The search space of a hunt: the settings, sizes, workloads and faults that a store supports.
 
 mod narrow;
-mod omission;
-mod store_config;
+pub mod omission;
+pub(crate) mod store_config;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use rashomon_nemesis::internal::language::verbs;
 use rashomon_nemesis::{FaultKind, FaultKinds};
 use serde::{Deserialize, Serialize};
 
-use super::drill::Activity;
+use super::drill::activity::Activity;
 use super::generate::{DRILL, NO_FAULTS, RANDOM_WALK};
 use super::timeline::step::StepExt;
 use super::trial::Varied;
 use crate::judge::fault_kinds::{self, POWER_LOSS};
-use crate::plan::{as_given, profile};
-use crate::system::{System, Unsuitable, Variation};
-use crate::workload::WorkloadName;
-pub use omission::Omission;
-pub(super) use store_config::{Restriction, StoreConfig, TRANSFER_LEADER, UPGRADE};
+use crate::plan::request::{checked_timeout_ms, profile};
+use crate::plan::store_name::as_given;
+use crate::system::variation::Variation;
+use crate::system::{System, Unsuitable};
+use crate::workload::name::WorkloadName;
+use omission::Omission;
+use store_config::{Restriction, StoreConfig};
 
 /// Cluster sizes to try if the store allows them, each with its weight for random selection.
 const CLUSTER_SIZE_WEIGHTS: [(u16, u32); 3] = [(1, 1), (3, 7), (5, 3)];
@@ -60,7 +63,7 @@ pub(super) fn drill_weight(workload: WorkloadName) -> u32 {
 /// Returns the name under which the fault `verb` is stored in [`Choices::faults`]. This is the
 /// verb's name in the first release, except that `power-loss` is stored unchanged.
 pub(super) fn stored_fault_name(verb: &str) -> String {
-    if verb == POWER_LOSS { verb } else { rashomon_nemesis::verbs::original(verb) }.to_owned()
+    if verb == POWER_LOSS { verb } else { verbs::original(verb) }.to_owned()
 }
 
 /// Returns the system with a given name and settings.
@@ -82,24 +85,12 @@ pub struct Space {
 
 impl Space {
     /// Builds the search space for a store. `systems[0]` has the user's settings, and the others
-    /// are the same store with stress settings.
-    ///
-    /// # Errors
-    /// Fails if there is no usable cluster size or workload.
-    pub fn of(systems: &[&dyn System]) -> Result<Self, Unsuitable> {
-        Self::of_size(systems, None)
-    }
-
-    /// Like [`Space::of`], but restricted to one cluster size if `nodes` is given.
+    /// are the same store with stress settings. It is restricted to one cluster size if `nodes` is
+    /// given, and to the `given` workloads unless there are none.
     ///
     /// # Errors
     /// Fails if the store does not support that size or has no usable workload.
-    pub fn of_size(systems: &[&dyn System], nodes: Option<u16>) -> Result<Self, Unsuitable> {
-        Self::of_workloads(systems, nodes, Vec::new())
-    }
-
-    /// Like [`Space::of_size`], but restricted to the `given` workloads, unless there are none.
-    pub(super) fn of_workloads(
+    pub(super) fn of(
         systems: &[&dyn System],
         nodes: Option<u16>,
         given: Vec<WorkloadName>,
@@ -162,7 +153,7 @@ impl Space {
             let why = "--operation-timeout needs `-- COMMAND` or --commands; a hunt varies the timeout of clients";
             return Err(Unsuitable(why.into()));
         }
-        let command_timeout_ms = Some(crate::plan::checked_timeout_ms(timeout)?);
+        let command_timeout_ms = Some(checked_timeout_ms(timeout)?);
         Ok(Space { command_timeout_ms, ..self })
     }
 

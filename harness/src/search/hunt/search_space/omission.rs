@@ -1,10 +1,11 @@
 //! The reasons for which a hunt does not test a kind of fault, each with its remedy.
 
-use rashomon_nemesis::{Fault, FaultKind, Shutdown};
+use rashomon_nemesis::internal::language::fault::Fault;
+use rashomon_nemesis::{FaultKind, Shutdown};
 use serde::{Deserialize, Serialize};
 
 use super::store_config::MIN_REPLICAS;
-use crate::plan::Capabilities;
+use crate::plan::capabilities::Capabilities;
 
 /// The remedy for a fault that the store supports, but that a hunt does not choose.
 pub(super) const SCHEDULE_IT: &str = "use `rashomon test --schedule`";

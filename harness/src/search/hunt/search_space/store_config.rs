@@ -5,19 +5,25 @@ use std::time::Duration;
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
+use rashomon_nemesis::internal::language::directive::{Directive, Then, When};
+use rashomon_nemesis::internal::language::fault::crash_point::CallError;
+use rashomon_nemesis::internal::language::fault::{Fault, Partition};
+use rashomon_nemesis::internal::language::nodes::{NodeSet, Pick};
 use rashomon_nemesis::{
-    CallError, Directive, Fault, FaultKind, FaultKinds, FileFault, LinkFault, Node, NodeFault,
-    NodeSet, Partition, Percent, Pick, Rate, Shutdown, Then, When,
+    FaultKind, FaultKinds, FileFault, LinkFault, Node, NodeFault, Percent, Rate, Shutdown,
 };
 
-use super::Omission;
-use super::omission::SCHEDULE_IT;
+use super::omission::{Omission, SCHEDULE_IT};
 use crate::judge::fault_kinds::{KILL, POWER_LOSS};
-use crate::plan::{Capabilities, Plan};
+use crate::plan::Plan;
+use crate::plan::capabilities::Capabilities;
 use crate::search::hunt::coverage::point_coverage::any_disk_call;
 use crate::search::hunt::timeline::step::{Step, StepExt, millis};
-use crate::system::{Profile, System, Unsuitable, Variation};
-use crate::workload::{LOCKS, WorkloadName};
+use crate::system::profile::Profile;
+use crate::system::variation::Variation;
+use crate::system::{System, Unsuitable};
+use crate::workload::LOCKS;
+use crate::workload::name::WorkloadName;
 
 /// The admin action that makes a node use the upgraded binary at its next start.
 pub(in crate::search::hunt) const UPGRADE: &str = "upgrade";
@@ -388,6 +394,8 @@ fn fault_kind(step: &Step) -> Option<FaultKind> {
 
 #[cfg(test)]
 mod tests {
+    use rashomon_nemesis::FaultKind;
+
     use super::*;
     use crate::judge::fault_kinds;
 

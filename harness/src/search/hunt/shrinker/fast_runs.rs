@@ -4,7 +4,7 @@
 //! miss the violation. A short excerpt is therefore repeated throughout its run, and the search goes
 //! in rounds, which try more and more seeds.
 
-use rashomon_nemesis::Event;
+use rashomon_nemesis::internal::language::wait::Event;
 
 use super::{CANDIDATES_MAX, ScheduleShrinker, moves};
 use crate::search::hunt::timeline::step::{self, Step, StepExt};

@@ -10,7 +10,8 @@ mod cycles;
 mod fast_runs;
 mod timed;
 
-use rashomon_nemesis::{CrashPoint, Event};
+use rashomon_nemesis::internal::language::fault::crash_point::CrashPoint;
+use rashomon_nemesis::internal::language::wait::Event;
 
 use super::coverage::point_coverage::any_disk_call;
 use super::minimise::{Attempts, Phase, Simplification};

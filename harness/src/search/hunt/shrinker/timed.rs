@@ -1,6 +1,8 @@
 //! Builds a short schedule from some of the steps of one that has fixed times. Times are in
 //! milliseconds.
 
+use rashomon_checker::internal::common::sort;
+
 use crate::search::hunt::timeline::step::{Step, StepExt};
 use crate::search::hunt::timeline::{COOL_DOWN, FAULT_FREE_LENGTH, Timeline, WARM_UP};
 
@@ -15,7 +17,7 @@ const REPEATS_MAX: u64 = 4;
 pub(super) fn compact(original: &Timeline, steps: &[Step]) -> Timeline {
     let (background, mut sorted): (Vec<Step>, Vec<Step>) =
         steps.iter().cloned().partition(Step::is_background);
-    rashomon_checker::sort::by(&mut sorted, Step::at);
+    sort::by(&mut sorted, Step::at);
     let mut steps = Vec::new();
     // `end` is when the steps so far end in the original schedule, and `cut` is the total idle time
     // removed so far.

@@ -2,10 +2,21 @@
 
 use std::collections::BTreeMap;
 
+use rashomon_nemesis::Schedule;
+use rashomon_nemesis::internal::language::fault::crash_point::CrashPoint;
+
 use super::*;
 use crate::search::hunt::coverage::point_coverage::any_disk_call;
-use crate::search::hunt::drill::{Activity, Drill, Method};
+use crate::search::hunt::drill::activity::Activity;
+use crate::search::hunt::drill::{Drill, Method};
 use crate::search::hunt::generate::DRILL;
+use crate::search::hunt::search_space::Space;
+use crate::search::hunt::state::{Entry, Hunt};
+use crate::search::hunt::summary::Covered;
+use crate::search::hunt::timeline::Timeline;
+use crate::search::hunt::trial::Trial;
+use crate::search::triage::evidence::Evidence;
+use crate::search::triage::record::Ending;
 
 /// The disk calls of a graceful stop of the fake store.
 const STOP_CALLS: u32 = 5;
@@ -16,7 +27,11 @@ fn drills(log: &[Entry]) -> impl Iterator<Item = (&Trial, &Drill)> {
 
 /// The log of a hunt without violations, which several tests read.
 static HUNT: std::sync::LazyLock<(Hunt, Vec<Entry>)> = std::sync::LazyLock::new(|| {
-    run_fake_hunt_in(&Space::of(&[&store(true)]).unwrap().with_variations(find), 400, |_| false)
+    run_fake_hunt_in(
+        &Space::of(&[&store(true)], None, Vec::new()).unwrap().with_variations(find),
+        400,
+        |_| false,
+    )
 });
 
 /// Returns whether the fake store reaches the crash point of `step` in `trial`.
@@ -222,7 +237,7 @@ fn other_symptoms_in_the_drill_of_an_admin_action_are_a_finding_until_a_rerun_la
             found.faults = faults.iter().map(|kind| (*kind).to_owned()).collect();
             found
         };
-        let mut evidence = crate::search::triage::Evidence::default();
+        let mut evidence = Evidence::default();
         evidence.violations = guarantees.iter().map(violation_of).collect();
         (entry.record.ending, entry.record.kind) =
             (Ending::Violation, Some(evidence.violations[0].signature.clone()));

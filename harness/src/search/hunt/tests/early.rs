@@ -3,6 +3,9 @@
 use std::collections::BTreeMap;
 
 use super::*;
+use crate::search::hunt::search_space::Space;
+use crate::search::hunt::state::Hunt;
+use crate::search::hunt::trial::Trial;
 
 /// Returns the first `count` runs of the hunt with `seed`, none of which has ended.
 fn first_runs(space: &Space, seed: u64, count: u64) -> Vec<Trial> {
@@ -12,7 +15,7 @@ fn first_runs(space: &Space, seed: u64, count: u64) -> Vec<Trial> {
 
 #[test]
 fn a_hunt_opens_with_the_basic_faults_on_the_users_own_cluster() {
-    let space = Space::of(&[&store(true)]).unwrap().with_variations(find);
+    let space = Space::of(&[&store(true)], None, Vec::new()).unwrap().with_variations(find);
     for seed in 0..20 {
         let mut runs = first_runs(&space, seed, 5);
         runs.retain(|run| run.setup.store == "store" && run.setup.nodes == 3);
@@ -37,7 +40,7 @@ fn a_hunt_opens_with_the_basic_faults_on_the_users_own_cluster() {
 fn each_pair_of_fault_workload_and_setting_occurs_early() {
     const SEEDS: u64 = 15;
     const RUNS: u64 = 80;
-    let space = Space::of(&[&store(true)]).unwrap().with_variations(find);
+    let space = Space::of(&[&store(true)], None, Vec::new()).unwrap().with_variations(find);
     let faults =
         ["kill", "power-loss", "partition", "pause", "stop", "disk-error", "admin compact"];
     let (workloads, settings) =
@@ -74,7 +77,7 @@ fn each_pair_of_fault_workload_and_setting_occurs_early() {
 
 #[test]
 fn the_first_drill_of_an_action_has_the_best_workload_and_aims_at_replaced_files() {
-    let space = Space::of(&[&store(true)]).unwrap().with_variations(find);
+    let space = Space::of(&[&store(true)], None, Vec::new()).unwrap().with_variations(find);
     let mut aimed = 0;
     for seed in 0..10 {
         let runs = first_runs(&space, seed, 30);

@@ -4,25 +4,32 @@ use std::collections::BTreeMap;
 
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
-use rashomon_nemesis::Fault;
+use rashomon_nemesis::internal::language::fault::Fault;
+use rashomon_nemesis::{FaultKind, FaultKinds, Schedule};
 
 use super::*;
 use crate::search::hunt::generate::NO_FAULTS;
-use crate::search::hunt::search_space::{Restriction, StoreConfig};
+use crate::search::hunt::search_space::store_config::{Restriction, StoreConfig};
+use crate::search::hunt::search_space::{Choices, Space};
+use crate::search::hunt::state::{Entry, Hunt};
+use crate::search::hunt::summary::Covered;
+use crate::search::hunt::trial::Trial;
 use crate::search::hunt::walk::Walk;
+use crate::search::triage::record::Ending;
 
 fn trials(log: &[Entry]) -> impl Iterator<Item = &Trial> {
     log.iter().map(|entry| &entry.note.trial)
 }
 
 fn varied_space() -> Space {
-    Space::of(&[&store(true)]).unwrap().with_variations(find)
+    Space::of(&[&store(true)], None, Vec::new()).unwrap().with_variations(find)
 }
 
 #[test]
 #[ignore = "gate"]
 fn every_trial_is_valid_and_survives_printing_and_storing() {
-    let plain = run_fake_hunt_in(&Space::of(&[&store(false)]).unwrap(), 60, |_| false).1;
+    let plain =
+        run_fake_hunt_in(&Space::of(&[&store(false)], None, Vec::new()).unwrap(), 60, |_| false).1;
     let varied = run_fake_hunt_in(&varied_space(), 200, |_| false).1;
     let systems = trials(&plain).map(|it| (it, Arc::new(store(false)) as Arc<dyn System>));
     for (trial, system) in
@@ -62,7 +69,8 @@ fn every_choice_is_tested_early_and_every_kind_of_fault_gets_a_fair_share() {
 #[test]
 fn a_setting_that_promises_durability_brings_power_losses_unless_they_are_excluded() {
     let has_power_loss = |it: &StoreConfig| it.steps.iter().any(|it| it.verb() == "power-loss");
-    let weak = Space::of(&[&store_without_checksums()]).unwrap().targets.remove(0);
+    let weak =
+        Space::of(&[&store_without_checksums()], None, Vec::new()).unwrap().targets.remove(0);
     assert!(!has_power_loss(&weak));
     for (restriction, expected) in [
         (Restriction::Only("kill,disk".parse().unwrap()), true),
@@ -79,7 +87,8 @@ fn a_setting_that_promises_durability_brings_power_losses_unless_they_are_exclud
 
 #[test]
 fn rates_range_from_far_below_the_best_throughput_to_saturation() {
-    let (mut hunt, space) = (Hunt::default(), Space::of(&[&store(false)]).unwrap());
+    let (mut hunt, space) =
+        (Hunt::default(), Space::of(&[&store(false)], None, Vec::new()).unwrap());
     let mut entry = run_fake_hunt_in(&space, 1, |_| false).1.remove(0);
     (entry.record.operations, entry.note.trial.timeline.length) = (2_000, 2_000);
     hunt.add(entry);
@@ -95,7 +104,7 @@ fn rates_range_from_far_below_the_best_throughput_to_saturation() {
 #[test]
 #[ignore = "gate"]
 fn a_slow_store_gets_runs_about_as_long_as_its_overhead() {
-    let space = Space::of_size(&[&store(false)], Some(3)).unwrap();
+    let space = Space::of(&[&store(false)], Some(3), Vec::new()).unwrap();
     for (overhead, shortest, longest) in [(1, 3, 24), (8, 8, 45), (50, 50, 100), (200, 120, 120)] {
         let (mut hunt, mut entry) =
             (Hunt::default(), hunt(&store(false), 1, |_| false).1.remove(0));
@@ -110,7 +119,7 @@ fn a_slow_store_gets_runs_about_as_long_as_its_overhead() {
 
 #[test]
 fn the_least_tested_kind_comes_early_and_no_fault_is_healed_at_once() {
-    let space = Space::of_size(&[&store(false)], Some(3)).unwrap();
+    let space = Space::of(&[&store(false)], Some(3), Vec::new()).unwrap();
     let (target, setup) = (&space.targets[0], Hunt::default().trial(&space, 1).setup);
     let of = |verb| target.steps.iter().find(|it| it.verb() == verb).unwrap().clone();
     let kinds = ["kill", "cut", "pause", "reset", "lose", "slow"].map(of);
@@ -131,7 +140,7 @@ fn the_least_tested_kind_comes_early_and_no_fault_is_healed_at_once() {
 
 #[test]
 fn runs_that_start_together_have_different_workloads() {
-    let space = Space::of(&[&store(false)]).unwrap();
+    let space = Space::of(&[&store(false)], None, Vec::new()).unwrap();
     for first in (0..200).step_by(4) {
         let mut hunt = Hunt::default();
         let start = |seed| hunt.start_trial(&space, seed).setup.workload_name().into();
@@ -223,7 +232,8 @@ fn a_narrowed_hunt_has_only_the_given_size_workload_and_faults() {
     let store = store(true);
     for kind in FaultKind::ALL {
         let kinds = FaultKinds([kind].into());
-        let space = Space::of_size(&[&store], Some(3)).unwrap().with_fault_kinds(&kinds).unwrap();
+        let space =
+            Space::of(&[&store], Some(3), Vec::new()).unwrap().with_fault_kinds(&kinds).unwrap();
         let space = space.with_workloads(vec!["set:keys=7".parse().unwrap()]).unwrap();
         let (mut seen, log) = (BTreeSet::new(), run_fake_hunt_in(&space, 20, |_| false).1);
         for Trial { setup, timeline, .. } in trials(&log) {
@@ -234,8 +244,8 @@ fn a_narrowed_hunt_has_only_the_given_size_workload_and_faults() {
         }
         assert_eq!(seen, kinds.0);
     }
-    assert!(Space::of_size(&[&store], Some(8)).is_err());
-    let single = Space::of_size(&[&store], Some(1)).unwrap();
+    assert!(Space::of(&[&store], Some(8), Vec::new()).is_err());
+    let single = Space::of(&[&store], Some(1), Vec::new()).unwrap();
     let error = single.with_fault_kinds(&FaultKinds([FaultKind::Partition].into())).unwrap_err();
     assert!(error.0.starts_with("--nemesis partition: a hunt of store cannot inject"), "{error}");
 }
@@ -275,7 +285,8 @@ fn faults_that_rarely_reproduce_a_known_violation_are_still_chosen() {
 
 #[test]
 fn timeouts_that_leave_runs_undecided_are_dropped_and_longer_ones_are_not() {
-    let (space, mut hunt) = (Space::of(&[&store(true)]).unwrap(), Hunt::default());
+    let (space, mut hunt) =
+        (Space::of(&[&store(true)], None, Vec::new()).unwrap(), Hunt::default());
     for mut entry in run_fake_hunt_in(&space, 150, |_| false).1 {
         if entry.note.trial.setup.operation_timeout_ms.is_some_and(|it| it < 250) {
             entry.record.ending = Ending::Unknown;
@@ -290,7 +301,7 @@ fn timeouts_that_leave_runs_undecided_are_dropped_and_longer_ones_are_not() {
 
 #[test]
 fn the_first_wait_for_writes_after_an_outage_allows_for_a_slow_start() {
-    let space = Space::of_size(&[&store(false)], Some(1)).unwrap();
+    let space = Space::of(&[&store(false)], Some(1), Vec::new()).unwrap();
     let (target, setup) = (&space.targets[0], Hunt::default().trial(&space, 1).setup);
     let kill = [target.steps.iter().find(|it| it.verb() == "kill").unwrap().clone()];
     for seed in 0..20 {
@@ -310,7 +321,7 @@ fn the_first_wait_for_writes_after_an_outage_allows_for_a_slow_start() {
 #[test]
 fn files_are_damaged_only_on_one_of_three_or_more_replicas() {
     for (nodes, has_damage) in [(3, false), (4, true)] {
-        let space = Space::of_size(&[&*find("store:tiers").unwrap()], Some(nodes)).unwrap();
+        let space = Space::of(&[&*find("store:tiers").unwrap()], Some(nodes), Vec::new()).unwrap();
         let log = run_fake_hunt_in(&space, 200, |_| false).1;
         let mut lines = Vec::from_iter(trials(&log).flat_map(|trial| trial.timeline.lines()));
         lines.retain(|line| line.contains("flip n") || line.contains("truncate n"));
@@ -321,7 +332,7 @@ fn files_are_damaged_only_on_one_of_three_or_more_replicas() {
 
 #[test]
 fn no_trial_names_a_spared_node() {
-    let space = Space::of_size(&[&*find("store:spare").unwrap()], Some(4)).unwrap();
+    let space = Space::of(&[&*find("store:spare").unwrap()], Some(4), Vec::new()).unwrap();
     let log = run_fake_hunt_in(&space, 200, |_| false).1;
     let text = Vec::from_iter(trials(&log).flat_map(|it| it.timeline.lines())).join(" ");
     let words = BTreeSet::from_iter(text.split([' ', ',']));

@@ -4,6 +4,11 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::*;
+use crate::search::hunt::minimise::{Attempts, Minimised, Phase, minimise};
+use crate::search::hunt::outcome::Outcome;
+use crate::search::hunt::state::{Entry, Hunt, Note, Reproduction};
+use crate::search::hunt::timeline::Timeline;
+use crate::search::hunt::trial::Trial;
 use crate::search::triage::tests::violation;
 
 pub(super) fn with_all_steps_effective(timeline: Timeline) -> (Timeline, Outcome) {

@@ -12,14 +12,26 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rashomon_nemesis::{CrashPoint, FaultKind, FaultKinds, Node, Schedule, SeenPoint};
+use rashomon_checker::verdict::Guarantees;
+use rashomon_nemesis::internal::language::fault::crash_point::{CrashPoint, SeenPoint};
+use rashomon_nemesis::{FaultKind, FaultKinds, Node, Schedule};
 
 use super::timeline::step::{Step, StepExt};
 use super::*;
-use crate::guarantees::Guarantees;
-use crate::run::run_dir::RunDir;
-use crate::search::campaign::{self, Ending, Record, Signature};
-use crate::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable, Variation};
+use crate::judge::signature::Signature;
+use crate::run_files::run_dir::RunDir;
+use crate::search::campaign::plan::Shard;
+use crate::search::campaign::summary;
+use crate::search::hunt::outcome::Outcome;
+use crate::search::hunt::search_space::Space;
+use crate::search::hunt::state::{Entry, Hunt};
+use crate::search::hunt::summary::Summary;
+use crate::search::hunt::timeline::Timeline;
+use crate::search::hunt::trial::Trial;
+use crate::search::triage::record::{Ending, Record};
+use crate::system::profile::Profile;
+use crate::system::variation::Variation;
+use crate::system::{BoxFuture, Cluster, System, SystemError, Unsuitable};
 
 /// A fake store that supports planning but cannot be started.
 pub(super) struct FakeStore {
@@ -162,7 +174,7 @@ fn reached_crash_points(trial: &Trial) -> Vec<SeenPoint> {
 /// Runs a hunt with fake results, in which a trial has a violation if `fails`. Returns the state
 /// and the log.
 fn hunt(store: &FakeStore, runs: u64, fails: impl Fn(&Trial) -> bool) -> (Hunt, Vec<Entry>) {
-    run_fake_hunt_in(&Space::of(&[store]).unwrap(), runs, fails)
+    run_fake_hunt_in(&Space::of(&[store], None, Vec::new()).unwrap(), runs, fails)
 }
 
 fn run_fake_hunt_in(
@@ -200,5 +212,5 @@ fn run_fake_hunt_in(
 fn summary(hunt: &Hunt) -> Summary {
     let records: Vec<Record> = hunt.entries().map(|entry| entry.record.clone()).collect();
     let plan = plan("store", None, 0, Shard::WHOLE);
-    hunt.summary(&campaign::Summary::of(&plan, Shard::WHOLE, &records))
+    hunt.summary(&summary::Summary::of(&plan, Shard::WHOLE, &records))
 }

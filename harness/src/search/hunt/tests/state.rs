@@ -1,8 +1,18 @@
 //! The findings and the state that a hunt derives from its log.
 
 use super::*;
+use crate::judge::signature::Signature;
+use crate::search::campaign::plan::Shard;
+use crate::search::hunt::minimise::Minimised;
+use crate::search::hunt::outcome::Outcome;
+use crate::search::hunt::search_space::Space;
+use crate::search::hunt::state::{Hunt, Reproduction};
+use crate::search::hunt::timeline::Timeline;
+use crate::search::hunt::trial::Trial;
+use crate::search::triage::evidence::Evidence;
+use crate::search::triage::known::KnownIssues;
+use crate::search::triage::record::{Ending, Record};
 use crate::search::triage::tests::violation;
-use crate::search::triage::{Evidence, KnownIssues};
 
 #[test]
 fn violation_without_faults_is_not_grouped_with_one_under_other_store_settings() {
@@ -30,7 +40,7 @@ fn faults_of_a_known_issue_are_avoided_and_its_runs_are_not_findings() {
     let fails = |trial: &Trial| {
         trial.timeline.has_power_loss() || trial.timeline.fault_kinds().contains("kill")
     };
-    let space = Space::of(&[&store(true)]).unwrap();
+    let space = Space::of(&[&store(true)], None, Vec::new()).unwrap();
     let mut informed = Hunt::with_known_issues(KnownIssues::parse(known).unwrap(), &[]);
     let count = |hunt: &Hunt| (0..200).filter(|seed| fails(&hunt.trial(&space, *seed))).count();
     let (usual, avoided) = (count(&Hunt::default()), count(&informed));
@@ -56,7 +66,7 @@ fn hunt_state_is_restored_from_its_log() {
         resumed.add(serde_json::from_str(&line).unwrap());
     }
     assert_eq!(summary(&resumed), summary(&hunt));
-    let space = Space::of(&[&store]).unwrap();
+    let space = Space::of(&[&store], None, Vec::new()).unwrap();
     assert!((60..80).all(|seed| resumed.trial(&space, seed) == hunt.trial(&space, seed)));
 }
 
@@ -117,7 +127,7 @@ fn violation_after_file_corruption_counts_only_if_the_store_detects_corruption()
 
 #[test]
 fn random_settings_do_not_split_a_finding() {
-    let space = Space::of(&[&store(true)]).unwrap().with_variations(find);
+    let space = Space::of(&[&store(true)], None, Vec::new()).unwrap().with_variations(find);
     let (mut hunt, mut stores) = (Hunt::default(), BTreeSet::new());
     for mut entry in run_fake_hunt_in(&space, 30, |_| false).1 {
         let Trial { setup, timeline, .. } = &mut entry.note.trial;

@@ -2,6 +2,10 @@
 
 use super::*;
 use crate::judge::fault_kinds;
+use crate::search::hunt::search_space::Space;
+use crate::search::hunt::state::Hunt;
+use crate::search::hunt::summary::Covered;
+use crate::search::triage::record::Ending;
 use crate::workload::commands::Commands;
 
 fn with_commands(space: Space) -> Space {
@@ -13,7 +17,7 @@ fn with_commands(space: Space) -> Space {
 fn every_kind_of_fault_is_tested_or_listed_once_and_valid_needs_one() {
     for store in [store(false), store(true), store_without_checksums()] {
         for (nodes, nemesis) in [(1, "all"), (3, "all"), (3, "kill"), (3, "disk"), (3, "none")] {
-            let space = Space::of_size(&[&store], Some(nodes)).unwrap();
+            let space = Space::of(&[&store], Some(nodes), Vec::new()).unwrap();
             let space = space.with_fault_kinds(&nemesis.parse().unwrap()).unwrap();
             // The first run has no faults.
             for runs in [1, 8] {
@@ -35,7 +39,7 @@ fn every_kind_of_fault_is_tested_or_listed_once_and_valid_needs_one() {
 
 #[test]
 fn an_untested_fault_has_the_reason_that_applies() {
-    let space = |store: &FakeStore, nodes| Space::of_size(&[store], nodes).unwrap();
+    let space = |store: &FakeStore, nodes| Space::of(&[store], nodes, Vec::new()).unwrap();
     let only =
         |kinds: &str| space(&store(true), None).with_fault_kinds(&kinds.parse().unwrap()).unwrap();
     for (space, kind, words) in [
@@ -56,7 +60,7 @@ fn an_untested_fault_has_the_reason_that_applies() {
 
 #[test]
 fn runs_and_their_waits_are_longer_than_the_command() {
-    let space = with_commands(Space::of(&[&store(true)]).unwrap());
+    let space = with_commands(Space::of(&[&store(true)], None, Vec::new()).unwrap());
     for command_ms in [800, 10_000] {
         let mut hunt = Hunt::default();
         for mut entry in run_fake_hunt_in(&space, 3, |_| false).1 {

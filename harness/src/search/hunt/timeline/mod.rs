@@ -6,14 +6,18 @@ mod stored;
 
 use std::time::Duration;
 
-use rashomon_nemesis::{CrashPoint, Event, Fault, FaultPlan, Schedule};
+use rashomon_checker::internal::common::sort;
+use rashomon_checker::internal::common::text::quote;
+use rashomon_nemesis::internal::language::fault::Fault;
+use rashomon_nemesis::internal::language::fault::crash_point::CrashPoint;
+use rashomon_nemesis::internal::language::wait::Event;
+use rashomon_nemesis::{FaultPlan, Schedule};
 use serde::{Deserialize, Serialize};
 
 use crate::judge::fault_kinds::{Kinds, POWER_LOSS};
 use crate::plan::Plan;
-use crate::results::Coverage;
+use crate::results::statistics::Coverage;
 use crate::system::Unsuitable;
-use crate::text::shell::quote;
 use step::{Step, StepExt, millis};
 
 /// Time that clients run before the first fault at a fixed time.
@@ -63,7 +67,7 @@ impl Timeline {
     /// Returns a timeline of these steps, which has time for all of them even if every wait lasts
     /// until its deadline.
     pub(super) fn new(seed: u64, mut steps: Vec<Step>) -> Self {
-        rashomon_checker::sort::by(&mut steps, |step| step.follows);
+        sort::by(&mut steps, |step| step.follows);
         let timed = steps.iter().filter(|step| !step.follows && !step.is_background());
         let time = |step: &Step| step.wait().map_or(STEP_TIME + step.end(), |it| millis(it.time));
         let sequence =
@@ -132,7 +136,7 @@ impl Timeline {
 
     /// Extracts the fault schedule of `plan`. An admin action that occurs three or more times at
     /// fixed times is merged into one periodic step with the average period.
-    pub fn of(plan: &Plan) -> Self {
+    pub(crate) fn of(plan: &Plan) -> Self {
         let schedule = match &plan.faults {
             FaultPlan::Given(schedule) => schedule.clone(),
             FaultPlan::Drawn { seed, .. } => {
@@ -208,14 +212,13 @@ impl Timeline {
     ///
     /// # Errors
     /// Fails if the timeline is not a valid schedule.
-    pub fn apply_to(&self, plan: &Plan) -> Result<Plan, Unsuitable> {
+    pub(crate) fn apply_to(&self, plan: &Plan) -> Result<Plan, Unsuitable> {
         let time_limit_s = Duration::from_millis(self.length).as_secs_f64();
         Ok(Plan { faults: FaultPlan::Given(self.schedule()?), time_limit_s, ..plan.clone() })
     }
 
     /// Like [`apply_to`](Self::apply_to), but a seed other than that of the faults in `plan` also becomes
     /// the seed of the clients and the nodes.
-    #[doc(hidden)]
     pub fn apply_with_seed(&self, plan: &Plan) -> Result<Plan, Unsuitable> {
         let own = match &plan.faults {
             FaultPlan::Given(schedule) => schedule.seed(),
@@ -227,7 +230,7 @@ impl Timeline {
 
     /// Shortens `command`, which reproduces `plan`, by replacing its fault arguments with this
     /// schedule's text. That text keeps `every` steps instead of listing each repetition.
-    pub fn shorten_command(&self, command: &str, plan: &Plan) -> String {
+    pub(crate) fn shorten_command(&self, command: &str, plan: &Plan) -> String {
         let lines: String = self.lines().into_iter().map(|line| format!("; {line}")).collect();
         let text = quote(format!("seed {}{lines}", self.seed));
         command.replace(&plan.faults.arguments(), &format!("--schedule {text}"))

@@ -2,9 +2,13 @@
 
 use std::time::Duration;
 
-use rashomon_nemesis::{
-    Directive, Event, Fault, NodeFault, NodeSet, Pick, Role, ScheduleLine, Shutdown, Then, Wait,
-};
+use rashomon_nemesis::internal::language::directive::{Directive, Then};
+use rashomon_nemesis::internal::language::fault::Fault;
+use rashomon_nemesis::internal::language::nodes::{NodeSet, Pick};
+use rashomon_nemesis::internal::language::role::Role;
+use rashomon_nemesis::internal::language::schedule::line::ScheduleLine;
+use rashomon_nemesis::internal::language::wait::{Event, Wait};
+use rashomon_nemesis::{NodeFault, Shutdown};
 
 use crate::judge::fault_kinds;
 

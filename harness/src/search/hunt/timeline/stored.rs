@@ -3,7 +3,8 @@
 use std::num::NonZeroUsize;
 use std::time::Duration;
 
-use rashomon_nemesis::{CrashPoint, ParseError};
+use rashomon_nemesis::internal::language::fault::crash_point::CrashPoint;
+use rashomon_nemesis::internal::language::syntax::ParseError;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -99,6 +100,8 @@ pub(super) fn positive<'de, D: Deserializer<'de>>(
 
 #[cfg(test)]
 mod tests {
+    use rashomon_nemesis::internal::language::fault::crash_point::CrashPoint;
+
     use super::*;
 
     #[test]

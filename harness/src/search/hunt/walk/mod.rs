@@ -8,7 +8,7 @@
 //! Tuning for hunts must therefore leave the walks in `simulated` as they are, including every
 //! random number that they consume. The tests in `tests/suite/compat/digests.rs` check that.
 
-mod simulated;
+pub mod simulated;
 mod style;
 
 use std::collections::BTreeSet;
@@ -17,16 +17,17 @@ use std::time::Duration;
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
-use rashomon_nemesis::{
-    Directive, Event, Fault, LinkFault, NodeFault, NodeSet, Part, Partition, Percent, Pick, Rate,
-    Role,
-};
+use rashomon_nemesis::internal::language::directive::Directive;
+use rashomon_nemesis::internal::language::fault::{Fault, Partition};
+use rashomon_nemesis::internal::language::nodes::{NodeSet, Pick};
+use rashomon_nemesis::internal::language::role::Role;
+use rashomon_nemesis::internal::language::wait::Event;
+use rashomon_nemesis::{LinkFault, NodeFault, Part, Percent, Rate};
 
 use super::generate::round;
-use super::search_space::StoreConfig;
+use super::search_space::store_config::StoreConfig;
 use super::timeline::step::{self, Step, StepExt, millis};
-use crate::system::log_uniform;
-pub use simulated::SimulatedRun;
+use crate::system::variation::log_uniform;
 use style::{Pause, Style, Target};
 
 /// Maximum number of steps in a walk.

@@ -8,16 +8,19 @@ use std::time::Duration;
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
-use rashomon_nemesis::{
-    Directive, Event, Fault, FaultKind, FaultKinds, LinkFault, NodeFault, Pick, ScheduleLine,
-    Shutdown,
-};
+use rashomon_nemesis::internal::language::directive::Directive;
+use rashomon_nemesis::internal::language::fault::Fault;
+use rashomon_nemesis::internal::language::nodes::Pick;
+use rashomon_nemesis::internal::language::schedule::line::ScheduleLine;
+use rashomon_nemesis::internal::language::wait::Event;
+use rashomon_nemesis::{FaultKind, FaultKinds, LinkFault, NodeFault, Shutdown};
 
 use super::{Walk, takes_out_of_service};
 use crate::search::hunt::generate::round;
-use crate::search::hunt::search_space::StoreConfig;
+use crate::search::hunt::search_space::store_config::StoreConfig;
 use crate::search::hunt::timeline::step::{self, Step, millis};
-use crate::system::{Profile, log_uniform};
+use crate::system::profile::Profile;
+use crate::system::variation::log_uniform;
 
 /// The range of the least time that one walk takes.
 const WALK_LENGTHS: RangeInclusive<u64> = 200..=1_500;
@@ -92,7 +95,6 @@ impl SimulatedRun<'_> {
 
     /// Like [`Self::walks`], for a Rust library with these `admin_actions`. Some faults last until a
     /// healthy majority has served or missed its deadline.
-    #[doc(hidden)]
     pub fn library_walks(
         &self,
         admin_actions: Vec<String>,
@@ -181,9 +183,10 @@ mod tests {
     use std::collections::BTreeSet;
 
     use rand::SeedableRng;
+    use rashomon_checker::verdict::Guarantees;
+    use rashomon_nemesis::{FaultKind, FaultKinds};
 
     use super::*;
-    use crate::guarantees::Guarantees;
     use crate::search::hunt::timeline::step::StepExt;
 
     /// Returns the actions in the walk of each seed.

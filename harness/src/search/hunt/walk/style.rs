@@ -6,12 +6,15 @@
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
-use rashomon_nemesis::{Fault, Node, NodeSet, Pick, Role};
+use rashomon_nemesis::Node;
+use rashomon_nemesis::internal::language::fault::Fault;
+use rashomon_nemesis::internal::language::nodes::{NodeSet, Pick};
+use rashomon_nemesis::internal::language::role::Role;
 
 use super::takes_out_of_service;
-use crate::search::hunt::search_space::StoreConfig;
+use crate::search::hunt::search_space::store_config::StoreConfig;
 use crate::search::hunt::timeline::step::Step;
-use crate::system::log_uniform;
+use crate::system::variation::log_uniform;
 
 /// The nodes that a move acts on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

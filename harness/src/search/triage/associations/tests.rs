@@ -5,7 +5,10 @@ use rand_chacha::ChaCha8Rng;
 
 use super::*;
 use crate::judge::signature::Signature;
-use crate::search::triage::{KnownIssues, Line, group, record::Record};
+use crate::search::triage::evidence::Line;
+use crate::search::triage::groups::group;
+use crate::search::triage::known::KnownIssues;
+use crate::search::triage::record::Record;
 
 const FAULTS: [&str; 6] = ["add", "clock-jump", "kill", "partition", "pause", "slow"];
 

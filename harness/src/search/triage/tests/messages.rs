@@ -1,10 +1,15 @@
 //! Tests that one error message is one finding, whichever program printed it after whichever faults.
 
-use rashomon_checker::verdict::{Finding, FindingKind};
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 
-use super::{Ending, Leftovers, Line, groups, kinds, logging, run, violation, waived};
+use super::{groups, kinds, logging, run, violation, waived};
+use crate::facts::findings::DURING_STOP;
 use crate::judge::violation::{Violation, without_consequences};
-use crate::workload::commands::test_results::{TestFailure, message_template};
+use crate::search::triage::evidence::Line;
+use crate::search::triage::record::Ending;
+use crate::search::triage::waived::Leftovers;
+use crate::workload::commands::test_results::TestFailure;
+use crate::workload::commands::test_results::message::message_template;
 
 /// Returns the violation in `text`: `NAME$ OUTPUT` is a failed command, and anything else the log
 /// of a node that crashed.
@@ -138,7 +143,7 @@ fn an_exit_that_was_stored_without_its_last_error_is_still_the_same_finding() {
 
 #[test]
 fn a_crash_during_a_stop_is_titled_so_before_it_is_minimised() {
-    let why = format!("n1 crashed with signal 11{}", crate::judge::DURING_STOP);
+    let why = format!("n1 crashed with signal 11{}", DURING_STOP);
     let mut line = run(1, &["signal-11"], "stop");
     line.evidence.as_mut().unwrap().violations[0].why = why;
     assert_eq!(groups(std::slice::from_ref(&line))[0].identity.title(None), "crash during a stop");

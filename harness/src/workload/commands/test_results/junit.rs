@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 use std::time::SystemTime;
 
-use rashomon_nemesis::Outbox;
+use rashomon_nemesis::internal::os::exchange::Outbox;
 use regex::Regex;
 use roxmltree::{Document, Node};
 

@@ -8,25 +8,22 @@
 //! | `earlier` | finds the failed checks that may come before that error |
 
 mod console;
-mod earlier;
-mod junit;
-mod message;
-mod runner_variables;
+pub(crate) mod earlier;
+pub(crate) mod junit;
+pub(crate) mod message;
+pub(crate) mod runner_variables;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-pub(crate) use earlier::{EarlierMessage, UsualMessages};
-pub(crate) use junit::JunitFiles;
-pub(crate) use message::{compared_values, message_template};
-pub(crate) use runner_variables::{RunnerSettings, junit_advice};
 use serde::{Deserialize, Serialize};
 
 use super::output::shortened;
 use crate::logs::fatal::Fatal;
-use crate::system::redaction::redact;
+use crate::run_files::redaction::redact;
+use earlier::EarlierMessage;
 
 /// Maximum number of failures that are listed of one execution.
 const MAX_FAILED_TESTS: usize = 10_000;
@@ -39,8 +36,11 @@ const MAX_TEXT_LENGTH: usize = 300;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct TestResults {
+    /// The number of tests that passed.
     pub passed: u64,
+    /// The number of tests that were skipped.
     pub skipped: u64,
+    /// The tests that failed.
     pub failed: Vec<FailedTest>,
 }
 

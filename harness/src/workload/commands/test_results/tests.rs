@@ -6,6 +6,8 @@
 use super::runner_variables::RunnerSettings;
 use super::*;
 use crate::workload::commands::outages::{Outages, looks_like_outage};
+use crate::workload::commands::test_results::earlier::UsualMessages;
+use crate::workload::commands::test_results::message::message_template;
 
 macro_rules! recorded {
     ($name:literal) => {

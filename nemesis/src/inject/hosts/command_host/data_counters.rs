@@ -9,7 +9,9 @@ use std::io;
 use std::sync::{Mutex, PoisonError};
 
 use crate::inject::hosts::network::Network;
-use crate::inject::hosts::nftables::{Field, Set, SetKind, Socket, Transaction};
+use crate::inject::hosts::nftables::rule::Field;
+use crate::inject::hosts::nftables::socket::Socket;
+use crate::inject::hosts::nftables::{Set, SetKind, Transaction};
 use crate::inject::hosts::switch::packet_filter::{self, FORWARD, TABLE};
 use crate::inject::hosts::{CONTROL, HostsError};
 use crate::language::nodes::Node;

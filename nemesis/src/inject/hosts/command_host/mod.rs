@@ -4,9 +4,9 @@
 //! from those of the harness, and ports can be published on their `localhost` alone. No link fault
 //! matches that address, so like the clients they reach both sides of a partition.
 
-mod data_counters;
+pub mod data_counters;
 mod ipv6_relay;
-mod published_ports;
+pub mod published_ports;
 
 use std::ffi::OsString;
 use std::sync::Arc;
@@ -16,10 +16,8 @@ use super::switch::packet_filter;
 use super::{Hosts, HostsError};
 use crate::language::nodes::Node;
 use crate::os::tool::NSENTER;
-use published_ports::BoundPorts;
-
-pub use data_counters::DataCounters;
-pub use published_ports::PublishedPort;
+use data_counters::DataCounters;
+use published_ports::{BoundPorts, PublishedPort};
 
 /// A network namespace for commands, on the switch of a [`Hosts`], which also removes it.
 #[derive(Debug)]

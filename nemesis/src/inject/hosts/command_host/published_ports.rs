@@ -12,12 +12,14 @@ use super::CommandHost;
 use super::ipv6_relay::Ipv6Relay;
 use crate::inject::hosts::HostsError;
 use crate::inject::hosts::network::Network;
-use crate::inject::hosts::network::external_tool::{IP, ToolCommand};
-use crate::inject::hosts::nftables::Field::{self, Destination, DestinationPort, Protocol};
+use crate::inject::hosts::network::external_tool::ToolCommand;
+use crate::inject::hosts::nftables::rule::Field::{self, Destination, DestinationPort, Protocol};
+use crate::inject::hosts::nftables::rule::Rule;
 use crate::inject::hosts::nftables::{
-    Chain, Element, Rule, Set, SetKind, Table, Transaction, concatenate,
+    Chain, Element, Set, SetKind, Table, Transaction, concatenate,
 };
 use crate::language::nodes::Node;
+use crate::os::tool::IP;
 
 /// Limit on the ports that are reserved and relayed, each of which takes two file descriptors.
 pub(super) const MAX_BOUND_PORTS: usize = 128;

@@ -29,9 +29,11 @@ pub struct Container {
     pub owners: Arc<[(PathBuf, u32, u32)]>,
     /// The user and group that own the node's new directories and copied files.
     pub owner: (u32, u32),
+    /// The files and directories that are mounted into the node.
     pub mounts: Vec<Mount>,
     /// Selects the directories that the copy of a mounted directory leaves out.
     pub is_left_out: Option<fn(&Path) -> bool>,
+    /// The environment, user and limits of its process.
     pub process: ProcessSettings,
     /// Whether the files that the node writes outside its mounts are stored in its data directory,
     /// where disk faults affect them.
@@ -50,15 +52,20 @@ pub struct Mount {
     /// The path below the sandbox's `/run` at which it is stored. It is created if it is missing at
     /// a start of the node.
     pub storage: PathBuf,
+    /// What the mount holds when the node first starts.
     pub contents: MountContents,
+    /// Whether the node may only read it.
     pub is_read_only: bool,
+    /// Its permissions, owner and size.
     pub attributes: MountAttributes,
 }
 
 /// The properties of a [`Mount`] that replace those of its contents.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct MountAttributes {
+    /// The permission bits.
     pub mode: Option<u32>,
+    /// The user ID and the group ID.
     pub owner: Option<(u32, u32)>,
     /// The capacity in bytes, for [`MountContents::Temporary`].
     pub size: Option<u64>,
@@ -82,6 +89,7 @@ pub enum MountContents {
     FromImage,
     /// A copy of this machine's file or directory. A missing one gives an empty directory.
     CopyOf(PathBuf),
+    /// A file with this text.
     Text(String),
     /// A directory that is empty at each start, and has no storage.
     Temporary,

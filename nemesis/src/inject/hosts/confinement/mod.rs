@@ -10,19 +10,19 @@
 //! instance of the same database. Confinement protects against misconfiguration, not against a
 //! malicious binary.
 
-mod container;
-pub(crate) mod container_files;
-mod data_use;
-mod mounted_copy;
-pub(super) mod mounts;
+pub mod container;
+pub mod container_files;
+pub mod data_use;
+pub mod mounted_copy;
+pub(crate) mod mounts;
 mod private_copies;
-mod process_namespace;
-mod process_settings;
-mod project_overlay;
-mod root_overlay;
-pub(super) mod tool_files;
-mod user_switches;
-mod watcher;
+pub mod process_namespace;
+pub mod process_settings;
+pub mod project_overlay;
+pub(crate) mod root_overlay;
+mod tool_files;
+pub mod user_switches;
+pub(crate) mod watcher;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
@@ -40,19 +40,11 @@ use rustix::thread::{
     remove_capability_from_bounding_set,
 };
 
-pub use container::{
-    Container, Mount, MountAttributes, MountContents, resolve_in_root, resolve_links,
-};
-pub use container_files::ContainerFiles;
-pub use data_use::DataUse;
-pub use mounted_copy::MountedCopy;
+use container::{Container, MountContents};
 use mounts::error_context;
-pub use process_namespace::process_namespace_error;
-pub use process_settings::{ProcessSettings, User, has_user_ids};
-pub use project_overlay::{CommandDirectories, Project};
-pub(super) use root_overlay::KeptOverlays;
-pub use user_switches::USER_SWITCH_LOOP;
-pub(crate) use watcher::Watcher;
+use project_overlay::Project;
+use root_overlay::KeptOverlays;
+use watcher::Watcher;
 
 /// The entries of `/dev` that a node may see. All others are hidden, because a disk's device file
 /// stays writable on a read-only mount.
@@ -113,7 +105,7 @@ struct PrivateDirectory {
 
 impl Confinement {
     /// Confines a node to `data`. Its temporary files are stored in `scratch`. Both must be below
-    /// the `/run` of a [`sandbox`](super::sandbox), and the caller removes them.
+    /// the `/run` of a [`sandbox`](super::sandbox::sandbox), and the caller removes them.
     pub fn new(data: &Path, scratch: &Path, working_directory: &Path) -> Self {
         let working_directory = resolve_path(working_directory);
         let temporary = ["/tmp".into(), "/var/tmp".into(), std::env::temp_dir()];

@@ -14,13 +14,11 @@ use super::{Confinement, backing_directory_name, create_directory, resolve_path}
 impl Confinement {
     /// Lets the node change a private copy of `directory`. Without namespaces, before Linux 5.11, or if
     /// something is mounted below it, the directory stays read-only.
-    #[doc(hidden)]
     pub fn private_copy(&mut self, directory: &Path) {
         self.copied.insert(resolve_path(directory));
     }
 
     /// Returns the directory that has the node's changes to `directory`, if it has made any.
-    #[doc(hidden)]
     pub fn changes_to(&self, directory: &Path) -> Option<PathBuf> {
         let directory = resolve_path(directory);
         let below = |copied: &PathBuf| {

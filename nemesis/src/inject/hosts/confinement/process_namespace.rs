@@ -19,7 +19,8 @@ use rustix::mount::{MountFlags, mount};
 use rustix::process::{Pid, Signal, Uid, WaitOptions, kill_process, waitpid};
 use rustix::thread::UnshareFlags;
 
-use super::{Confinement, User, mounts};
+use super::process_settings::User;
+use super::{Confinement, mounts};
 
 /// The id that the container's program has beside an init.
 const PROGRAM_PID: i32 = 2;

@@ -57,7 +57,9 @@ const OWNER_AND_GROUP_SYSCALLS: &[libc::c_long] = &[
 /// The environment, user and limits of a node's process.
 #[derive(Clone, Debug, Default)]
 pub struct ProcessSettings {
+    /// The environment variables, by name.
     pub variables: Vec<(String, String)>,
+    /// The identity with which the process runs.
     pub user: User,
     /// Whether changing a file's owner or the process's user succeeds without effect, for a sandbox
     /// that has only one user.
@@ -87,6 +89,7 @@ impl ProcessSettings {
 /// The identity of a node's process.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum User {
+    /// The root user of the node's namespace.
     #[default]
     Root,
     /// A user, its group and its supplementary groups. Requires [`has_user_ids`].
@@ -202,7 +205,7 @@ impl Confinement {
     ///
     /// # Errors
     /// Fails if the process has exited, or `spawn` fails.
-    pub fn spawn_beside<T: Send>(
+    pub(crate) fn spawn_beside<T: Send>(
         &self,
         pid: u32,
         mut command: Command,

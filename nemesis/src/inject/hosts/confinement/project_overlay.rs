@@ -9,13 +9,14 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
 use super::container::copy_tree;
-use super::container_files::create_whiteout;
+use super::container_files::{ContainerFiles, create_whiteout};
 use super::mounts::{self, error_context};
-use super::{Confinement, ContainerFiles, create_directory, resolve_path};
+use super::{Confinement, create_directory, resolve_path};
 
 /// The directory of which a node sees a private copy. See [`Confinement::private_project`].
 #[derive(Clone, Debug)]
 pub struct Project {
+    /// The project's directory on this machine.
     pub directory: PathBuf,
     /// The paths that the copy lacks, relative to `directory`. None is below another.
     pub hidden: Vec<PathBuf>,
@@ -28,7 +29,9 @@ pub struct Project {
 /// The directories of an embedded database's commands, as they see them.
 #[derive(Clone, Debug)]
 pub struct CommandDirectories {
+    /// The directory for the database's files.
     pub data: PathBuf,
+    /// The directory for temporary files.
     pub temporary: PathBuf,
 }
 

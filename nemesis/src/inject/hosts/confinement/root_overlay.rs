@@ -12,9 +12,10 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
 use super::container::{below, copy_tree, create_mount_point, resolve_in_root, set_owner};
+use super::container_files::ContainerFiles;
 use super::mounts::{self, error_context};
-use super::{Confinement, ContainerFiles, backing_directory_name, create_directory};
-use crate::inject::disk::with_free_space;
+use super::{Confinement, backing_directory_name, create_directory};
+use crate::inject::disk::volume::with_free_space;
 
 /// Size in bytes above which a file of an image that everyone can read keeps root as its owner.
 /// Changing the owner would copy the file into memory.

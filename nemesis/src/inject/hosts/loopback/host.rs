@@ -6,7 +6,7 @@ use std::process::Command;
 use std::sync::mpsc;
 
 use super::{SharedRoutes, protection, sandbox, socket_calls};
-use crate::inject::hosts::Confinement;
+use crate::inject::hosts::confinement::Confinement;
 use crate::language::nodes::Node;
 use crate::os::child::on_thread;
 use crate::os::process_set::ProcessSet;

@@ -1,15 +1,15 @@
 //! Hosts without namespaces: each node has a loopback address, and its connections to the others pass
 //! through the link proxies.
 //!
-//! A seccomp filter reports a node's socket calls to this process, which [makes them](socket_calls)
+//! A seccomp filter reports a node's socket calls to this process, which makes them
 //! with other addresses. That needs no privilege, and works for programs in any language.
 
 mod addresses;
 mod caller;
-mod host;
-mod protection;
+pub(crate) mod host;
+pub mod protection;
 mod routes;
-mod sandbox;
+pub mod sandbox;
 mod socket_calls;
 mod udp_relay;
 
@@ -21,18 +21,16 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use rustix::io::Errno;
 
-use super::{Confinement, HostsError};
+use super::HostsError;
+use super::confinement::Confinement;
 use crate::inject::link::LinkImpact;
 use crate::language::fault::link_fault::LinkFault;
 use crate::language::grudge::Grudge;
 use crate::language::nodes::Node;
 use crate::os::process_set::ProcessSet;
 use addresses::Subnet;
+use host::LoopbackHost;
 use routes::Routes;
-
-pub(crate) use host::LoopbackHost;
-pub use protection::Protection;
-pub use sandbox::{SandboxGuard, files_directory, has_namespaces, sandbox_without_namespaces};
 
 /// The routes of one network, which the threads that answer the nodes' calls share.
 #[derive(Clone, Debug)]

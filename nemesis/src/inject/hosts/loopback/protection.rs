@@ -7,7 +7,7 @@ use landlock::{
     path_beneath_rules,
 };
 
-use crate::inject::hosts::Confinement;
+use crate::inject::hosts::confinement::Confinement;
 
 /// The files outside its own directories to which a confined node may write.
 const HARMLESS_FILES: [&str; 7] =

@@ -10,8 +10,9 @@ use rustix::net::{AddressFamily, SocketFlags, SocketType, sockopt};
 use tokio::task::JoinSet;
 
 use super::addresses::Subnet;
-use super::socket_calls::Sockets;
+use super::socket_calls::sockets::Sockets;
 use super::{WeakRoutes, sandbox, udp_relay};
+use crate::inject::hosts::CONTROL;
 use crate::inject::hosts::switch::packet_filter::Link;
 use crate::inject::link::{LinkError, LinkImpact, Links};
 use crate::language::fault::link_fault::LinkFault;
@@ -159,7 +160,7 @@ impl Routes {
 
     /// Returns an address at which the kernel refuses connections.
     pub(super) fn closed_address(&mut self) -> Result<SocketAddrV4> {
-        let host = self.subnet.proxy_address(crate::hosts::CONTROL);
+        let host = self.subnet.proxy_address(CONTROL);
         let socket = match self.closed_port.take() {
             Some(socket) => socket,
             None => bound_socket(SocketAddrV4::new(host, 0))?,

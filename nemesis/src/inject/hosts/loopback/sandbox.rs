@@ -1,7 +1,7 @@
 //! What stands in for the sandbox where namespaces are forbidden: a directory for the nodes' files,
 //! and a guard that removes it and kills all processes of the run when the harness is gone.
 //!
-//! The processes are [tagged](crate::os::process_set::ProcessSet::Tagged). A tag is the sandbox's
+//! The processes are tagged. A tag is the sandbox's
 //! number followed by six digits, which name the network and the node.
 
 #![allow(unsafe_code)]
@@ -17,9 +17,9 @@ use rustix::fs::StatVfsMountFlags;
 use rustix::process::{Pid, Resource, Rlimit, WaitOptions, getpid, getrlimit, setrlimit};
 
 use super::addresses::Subnet;
-use crate::inject::hosts::seccomp_listener_error;
 use crate::language::nodes::Node;
 use crate::os::process_set::ProcessSet;
+use crate::os::seccomp::seccomp_listener_error;
 
 /// The variable that names the directory of a sandbox without namespaces to the processes in it.
 const DIRECTORY_VARIABLE: &str = "RASHOMON_NODE_FILES";
@@ -58,7 +58,7 @@ impl Drop for SandboxGuard {
 }
 
 /// Like `sandbox`, but needs no privilege and none of its tools. The
-/// [`Hosts`](crate::hosts::Hosts) of `program` are loopback addresses.
+/// [`Hosts`](crate::inject::hosts::Hosts) of `program` are loopback addresses.
 ///
 /// # Errors
 /// Fails if the kernel cannot report system calls, or if there is no temporary directory.

@@ -5,9 +5,7 @@ use std::ffi::OsStr;
 use tokio::process::Command;
 
 use crate::inject::hosts::HostsError;
-use crate::os::tool::{self, Tool, ToolError};
-
-pub(in crate::inject::hosts) use crate::os::tool::{IP, SS, TC, UNSHARE};
+use crate::os::tool::{self, IP, Tool, ToolError};
 
 impl From<ToolError> for HostsError {
     fn from(error: ToolError) -> Self {

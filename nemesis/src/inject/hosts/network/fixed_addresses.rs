@@ -7,10 +7,12 @@
 use std::net::Ipv4Addr;
 
 use super::Network;
-use super::external_tool::{IP, ToolCommand};
+use super::external_tool::ToolCommand;
 use crate::inject::hosts::HostsError;
-use crate::inject::hosts::nftables::{Chain, Field, Rule, Table, Transaction};
+use crate::inject::hosts::nftables::rule::{Field, Rule};
+use crate::inject::hosts::nftables::{Chain, Table, Transaction};
 use crate::language::nodes::Node;
+use crate::os::tool::IP;
 
 const TABLE: Table = Table { family: libc::NFPROTO_IPV4, name: "fixed_address" };
 const PREROUTING: Chain =

@@ -5,8 +5,8 @@
 //! and its rules are in the switch's namespace, so the machine's firewall is never changed, even
 //! when running as root.
 
-pub(super) mod external_tool;
-pub(super) mod fixed_addresses;
+pub(crate) mod external_tool;
+pub(crate) mod fixed_addresses;
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -22,7 +22,8 @@ use tokio::net::TcpStream;
 use super::{CONTROL, HostsError};
 use crate::language::nodes::Node;
 use crate::os::process_set::ProcessSet;
-use external_tool::{IP, ToolCommand};
+use crate::os::tool::IP;
+use external_tool::ToolCommand;
 
 /// The directory in which `ip netns` keeps named namespaces.
 const NETNS_DIRECTORY: &str = "/run/netns";

@@ -3,8 +3,8 @@
 //! This covers only the tables, chains, sets and rules that the virtual network uses.
 //! `nemesis/tests/hosts/rules/` has all of those in the syntax of `nft`, and a test compares them.
 
-mod rule;
-mod socket;
+pub(crate) mod rule;
+pub(crate) mod socket;
 
 use libc::c_int;
 use netlink_bindings::nftables::{Chained, Nfgenmsg, PushSetelemListAttrs, SetFlags};
@@ -12,9 +12,8 @@ use netlink_bindings::traits::Pusher;
 use netlink_bindings::utils::{finalize_nested_header, push_header, push_nested_header};
 
 use super::HostsError;
-
-pub(super) use rule::{Field, Rule};
-pub(super) use socket::{PacketCounts, Socket};
+use rule::{Field, Rule};
+use socket::Socket;
 
 /// Limit on the elements in one message. An error repeats the message, and must fit in one answer.
 const ELEMENTS_PER_MESSAGE: usize = 500;

@@ -11,7 +11,8 @@ use netlink_bindings::traits::{NetlinkChained, NetlinkRequest};
 use rustix::io::Errno;
 use rustix::net::{AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType, netlink, sockopt};
 
-use super::{Field, REGISTER_BYTES, Set, Table, select_set};
+use super::rule::Field;
+use super::{REGISTER_BYTES, Set, Table, select_set};
 use crate::inject::hosts::HostsError;
 use crate::inject::hosts::network::Network;
 use crate::inject::hosts::switch::packet_filter::Link;

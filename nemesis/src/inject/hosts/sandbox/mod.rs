@@ -5,7 +5,7 @@
 //! and rules disappear, so no clean-up is needed and parallel runs are isolated. Rootless
 //! containers work the same way (`user_namespaces(7)`).
 
-pub(super) mod host_names;
+pub mod host_names;
 mod kept_directories;
 
 use std::ffi::OsStr;
@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use super::HostsError;
-use super::network::external_tool::{IP, UNSHARE};
+use crate::os::tool::{IP, UNSHARE};
 use kept_directories::kept_directories;
 
 /// The script that runs as PID 1 in the sandbox.

@@ -8,9 +8,10 @@ use std::collections::BTreeMap;
 use super::packet_filter::Link;
 use crate::inject::hosts::HostsError;
 use crate::inject::hosts::network::Network;
-use crate::inject::hosts::network::external_tool::{TC, ToolCommand};
+use crate::inject::hosts::network::external_tool::ToolCommand;
 use crate::language::fault::link_fault::Rate;
 use crate::language::nodes::Node;
+use crate::os::tool::TC;
 
 /// The rate of each limited link.
 pub(super) type BandwidthLimits = BTreeMap<Link, Rate>;

@@ -8,8 +8,9 @@ use std::net::{SocketAddr, SocketAddrV4};
 
 use super::packet_filter::{self, Link};
 use crate::inject::hosts::network::Network;
-use crate::inject::hosts::network::external_tool::{SS, ToolCommand};
+use crate::inject::hosts::network::external_tool::ToolCommand;
 use crate::inject::hosts::{CONTROL, HostsError};
+use crate::os::tool::SS;
 
 /// A TCP connection, as the socket addresses of its two ends.
 pub(super) type Connection = (SocketAddrV4, SocketAddrV4);

@@ -3,7 +3,8 @@
 use super::packet_filter::Link;
 use crate::inject::hosts::CONTROL;
 use crate::inject::hosts::network::Network;
-use crate::inject::hosts::nftables::{Chain, Element, Field, Rule, Set, SetKind, Transaction};
+use crate::inject::hosts::nftables::rule::{Field, Rule};
+use crate::inject::hosts::nftables::{Chain, Element, Set, SetKind, Transaction};
 use crate::language::nodes::Node;
 
 const INPUT: Chain =

@@ -4,7 +4,7 @@ mod bandwidth;
 mod delay;
 mod half_open;
 mod link_end;
-pub(super) mod packet_filter;
+pub(crate) mod packet_filter;
 mod tcp_reset;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -14,12 +14,12 @@ use std::net::SocketAddrV4;
 use super::half_open::Connection;
 use crate::inject::hosts::HostsError;
 use crate::inject::hosts::network::Network;
-use crate::inject::hosts::nftables::Field::{
+use crate::inject::hosts::nftables::rule::Field::{
     Destination, DestinationPort, Mark, Source, SourcePort,
 };
-use crate::inject::hosts::nftables::{
-    Element, PacketCounts, Rule, Set, SetKind, Socket, Table, Transaction, concatenate,
-};
+use crate::inject::hosts::nftables::rule::Rule;
+use crate::inject::hosts::nftables::socket::{PacketCounts, Socket};
+use crate::inject::hosts::nftables::{Element, Set, SetKind, Table, Transaction, concatenate};
 use crate::language::fault::node_fault::Percent;
 use crate::language::nodes::Node;
 

@@ -10,7 +10,9 @@ use super::link_end::LinkEnd;
 use super::packet_filter::Link;
 use crate::inject::hosts::HostsError;
 use crate::inject::hosts::network::Network;
-use crate::inject::hosts::nftables::{Field, Set, SetKind, Socket, Table, Transaction};
+use crate::inject::hosts::nftables::rule::Field;
+use crate::inject::hosts::nftables::socket::Socket;
+use crate::inject::hosts::nftables::{Set, SetKind, Table, Transaction};
 
 const TABLE: Table = Table { family: libc::NFPROTO_IPV4, name: "resets" };
 const REJECTED: Set =

@@ -3,7 +3,7 @@
 //! A power loss *covers* the node's data directory, and what is stored in it: private directories,
 //! volumes and a container's own files.
 //! Changes there are found by listing the directory. Writes elsewhere are reported by the
-//! supervisor if the power loss is simulated, and otherwise by a [`MountWatch`].
+//! supervisor if the power loss is simulated, and otherwise by a `MountWatch`.
 
 mod mount_watch;
 
@@ -17,9 +17,10 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{Mode, OFlags};
 
-use super::container_files::{FileRole, open_unnoticed};
-use super::{Confinement, ContainerFiles, Hosts};
-use crate::inject::disk::FILLER_FILE;
+use super::Hosts;
+use super::confinement::Confinement;
+use super::confinement::container_files::{ContainerFiles, FileRole, open_unnoticed};
+use crate::inject::disk::volume::FILLER_FILE;
 use crate::language::nodes::Node;
 use crate::os::mappings::{SharedMapping, shared_mappings};
 use crate::os::process::Launch;

@@ -5,7 +5,7 @@
 //! indeterminate, or failed if it is a read. A restart begins a new session, because the program
 //! may have kept state, such as a position in a log.
 
-mod process;
+pub(crate) mod process;
 mod protocol;
 
 use std::collections::BTreeMap;
@@ -16,26 +16,30 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use rashomon_checker::history::{Value, exact_json};
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::history::value::exact_json;
+use rashomon_harness::embedded::Attempt;
+use rashomon_harness::internal::client::connection::{Connection, SessionKind};
+use rashomon_harness::internal::client::{Endpoint, Endpoints, TIMEOUT};
+use rashomon_harness::internal::run::final_readers::FINAL_READERS;
+use rashomon_harness::internal::run_files::transcript;
+use rashomon_harness::internal::system::client_state::ClientProblem;
+use rashomon_harness::internal::system::client_state::ProblemEffect;
+use rashomon_harness::internal::system::client_state::SessionId;
+use rashomon_harness::internal::workload::custom::Custom;
 use rashomon_harness::operation::Operation;
-use rashomon_harness::retry::Attempt;
-use rashomon_harness::run::FINAL_READERS;
-use rashomon_harness::system::{
-    BoxFuture, ClientProblem, ProblemEffect, SessionId, SystemError, transcript,
-};
-use rashomon_harness::workload::{Custom, WorkloadName};
+use rashomon_harness::plan::WorkloadName;
+use rashomon_harness::system::{BoxFuture, SystemError};
 use rashomon_nemesis::Node;
 use serde_json::Value as Json;
 use tokio::task::JoinSet;
 
 use super::smoke_test::SMOKE_TEST_KEY;
 use super::written_values::WrittenValues;
-use crate::client::api::{Connection, Endpoint, Endpoints, SessionKind, TIMEOUT};
 use crate::store_file::format::ports::owner_on_localhost;
 use crate::store_file::format::template::node_placeholder_value;
 use crate::store_file::nodes::command::NodeCommandTemplate;
-pub(crate) use process::StartTime;
-use process::{ClientProcess, Failure, POSSIBLY_SHIFTED};
+use process::{ClientProcess, Failure, POSSIBLY_SHIFTED, StartTime};
 
 /// The prefix of every error message that blames the user's client program rather than the store.
 pub(crate) const CLIENT_ERROR_PREFIX: &str = "the client program ";

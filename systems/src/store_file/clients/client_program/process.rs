@@ -13,16 +13,16 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 
-use rashomon_checker::program::StandardError;
-use rashomon_harness::system::ProblemEffect;
-use rashomon_nemesis::ProcessGroup;
-use rashomon_nemesis::shortage::Shortage;
+use rashomon_checker::internal::program::standard_error::StandardError;
+use rashomon_harness::internal::client::TIMEOUT;
+use rashomon_harness::internal::system::client_state::ProblemEffect;
+use rashomon_nemesis::internal::os::process_group::ProcessGroup;
+use rashomon_nemesis::internal::os::shortage::Shortage;
 use tokio::io::AsyncWriteExt;
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 
 use super::CLIENT_ERROR_PREFIX;
 use super::protocol::{ResponseHeader, excerpt};
-use crate::client::api::TIMEOUT;
 use crate::programs::message_limits;
 
 /// The most time that a program gets to start.

@@ -4,17 +4,18 @@
 //! Maelstrom's `lin-kv` (`type`, `from`, `to`, `msg_id`: <https://github.com/jepsen-io/maelstrom>),
 //! so that clients written for either format work. Responses are accepted in both formats.
 
-use rashomon_checker::history::{Value, exact_json};
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::history::value::exact_json;
+use rashomon_harness::embedded::Attempt;
+use rashomon_harness::internal::client::cas_mismatch;
 use rashomon_harness::operation::Operation;
-use rashomon_harness::retry::Attempt;
-use rashomon_harness::workload::WorkloadName;
+use rashomon_harness::plan::WorkloadName;
 use rashomon_nemesis::Node;
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
 use super::super::outcome::outcome_of_success;
 use super::CLIENT_ERROR_PREFIX;
-use crate::client::api::cas_mismatch;
 
 /// Builds the JSON request for `operation`.
 pub(super) fn request_json(operation: &Operation, request_id: u64) -> Json {
@@ -142,6 +143,10 @@ pub(super) fn parse_response(
 
 #[cfg(test)]
 mod tests {
+    use rashomon_harness::internal::client::cas_mismatch;
+    use rashomon_harness::plan::WorkloadName;
+    use rashomon_nemesis::Node;
+
     use super::*;
 
     fn parse(operation: &str, line: &str) -> Result<Attempt, String> {

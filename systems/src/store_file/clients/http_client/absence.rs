@@ -7,13 +7,13 @@
 use std::time::{Duration, Instant};
 
 use rashomon_checker::history::Value;
+use rashomon_harness::embedded::Attempt;
+use rashomon_harness::internal::client::Endpoint;
 use rashomon_harness::operation::Operation;
-use rashomon_harness::retry::Attempt;
 
 use super::super::response::{Condition, Response};
 use super::super::smoke_test::{RETRY_DELAY, SMOKE_TEST_KEY, VISIBILITY_TIMEOUT};
 use super::HttpConnection;
-use crate::client::api::Endpoint;
 
 /// What is known about whether the key of a read is absent.
 #[derive(Clone, Copy, Debug)]

@@ -2,12 +2,14 @@
 
 use std::fmt;
 
-use rashomon_checker::consistency::MISMATCH;
 use rashomon_checker::history::Value;
-use rashomon_harness::operation::{Operation, TRANSACTION};
-use rashomon_harness::retry::Attempt;
-use rashomon_harness::system::{ClientProblem, ProblemEffect};
-use rashomon_harness::workload::WorkloadName;
+use rashomon_checker::internal::consistency::objects::MISMATCH;
+use rashomon_harness::embedded::Attempt;
+use rashomon_harness::internal::operation::transaction::TRANSACTION;
+use rashomon_harness::internal::system::client_state::ClientProblem;
+use rashomon_harness::internal::system::client_state::ProblemEffect;
+use rashomon_harness::operation::Operation;
+use rashomon_harness::plan::WorkloadName;
 use rashomon_nemesis::Node;
 use reqwest::header::LOCATION;
 
@@ -15,7 +17,8 @@ use super::super::outcome::{outcome_of_success, returns_value};
 use super::super::response::{BodyDoubt, Condition, Response};
 use super::super::written_values::WrittenValues;
 use super::absence::Absence;
-use crate::store_file::format::file::{File, Request};
+use crate::store_file::format::file::File;
+use crate::store_file::format::file::request::Request;
 
 pub(super) const AMBIGUOUS_REDIRECT: &str = "a redirect left a write indeterminate";
 const NO_LENGTH: &str = "a response had neither Content-Length nor chunked encoding";
@@ -359,6 +362,10 @@ impl<'a> Rules<'a> {
 
 #[cfg(test)]
 mod tests {
+    use rashomon_checker::internal::consistency::objects::MISMATCH;
+    use rashomon_harness::plan::WorkloadName;
+    use rashomon_nemesis::Node;
+
     use super::*;
     use crate::store_file::format::file::tests::file;
 

@@ -14,16 +14,24 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
-use rashomon_checker::consistency::MISMATCH;
-use rashomon_checker::history::{Value, exact_json};
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::consistency::objects::MISMATCH;
+use rashomon_checker::internal::history::value::exact_json;
+use rashomon_harness::embedded::Attempt;
+use rashomon_harness::internal::client::connection::{Connection, NO_VERSION, SessionKind};
+use rashomon_harness::internal::client::status::NotServing;
+use rashomon_harness::internal::client::{Endpoint, Endpoints, TIMEOUT};
+use rashomon_harness::internal::live_run::live::with_causes;
+use rashomon_harness::internal::retry::NO_CONNECTION;
+use rashomon_harness::internal::run::final_readers::FINAL_READERS;
+use rashomon_harness::internal::run_files::{redaction, transcript};
+use rashomon_harness::internal::system::client_state::ClientProblem;
+use rashomon_harness::internal::system::client_state::ProblemEffect;
 use rashomon_harness::operation::Operation;
-use rashomon_harness::retry::Attempt;
-use rashomon_harness::run::FINAL_READERS;
-use rashomon_harness::run::live::with_causes;
-use rashomon_harness::system::{BoxFuture, ClientProblem, ProblemEffect, redaction, transcript};
-use rashomon_harness::workload::WorkloadName;
+use rashomon_harness::plan::WorkloadName;
+use rashomon_harness::system::BoxFuture;
 use rashomon_nemesis::Node;
-use rashomon_nemesis::shortage::Shortage;
+use rashomon_nemesis::internal::os::shortage::Shortage;
 use reqwest::header::{
     ACCEPT, ACCEPT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, HOST, HeaderMap, HeaderValue, LOCATION,
 };
@@ -33,17 +41,16 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use super::client_program::MAX_FINAL_READ_ERRORS;
-use super::response::{BodyForm, Response};
+use super::response::Response;
+use super::response::body_form::BodyForm;
 use super::smoke_test::is_smoke_test;
 use super::tls::{RunCertificates, url_host};
 use super::written_values::WrittenValues;
-use crate::client::api::{
-    Connection, Endpoint, Endpoints, NO_CONNECTION, NO_VERSION, NotServing, SessionKind, TIMEOUT,
-};
 use crate::client::tls::HttpsClient;
 use crate::client::tls_failure::{FAILED, SendError};
 use crate::programs::message_limits::MAX_MESSAGE_BYTES;
-use crate::store_file::format::file::{File, Request};
+use crate::store_file::format::file::File;
+use crate::store_file::format::file::request::Request;
 use crate::store_file::format::ports::owner_on_localhost;
 use crate::store_file::format::template::{node_placeholder_value, operation_placeholder_value};
 use absence::Absence;

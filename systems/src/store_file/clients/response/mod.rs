@@ -4,21 +4,22 @@
 //! A location in a response is a JSON Pointer (RFC 6901); the empty pointer is the whole body.
 //! `header ETag` selects a header.
 
-mod body_form;
-mod text_test;
+pub(crate) mod body_form;
+pub(crate) mod text_test;
 
 use std::ops::RangeInclusive;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use rashomon_checker::history::{Value, exact_json};
-use rashomon_harness::system::redaction::redact;
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::history::value::exact_json;
+use rashomon_harness::internal::run_files::redaction::redact;
 use serde::{Deserialize, Deserializer, de::Error as _};
 use serde_json::{Map, Value as Json};
 
 use crate::store_file::format::template::{BASE64_SUFFIX, MemberScope, Template};
-pub(crate) use body_form::BodyForm;
-pub(crate) use text_test::TextTest;
+use body_form::BodyForm;
+use text_test::TextTest;
 
 /// An HTTP response from a store.
 #[derive(Clone, Debug, PartialEq)]

@@ -2,10 +2,11 @@
 //! writing a key and reading it back.
 
 use rashomon_checker::history::Value;
-use rashomon_harness::operation::{Operation, Outcome, field, transfer};
+use rashomon_harness::internal::operation::functions::{field, transfer};
+use rashomon_harness::internal::workload::transactions::bank::ACCOUNTS;
+use rashomon_harness::operation::{Operation, Outcome};
+use rashomon_harness::plan::WorkloadName;
 use rashomon_harness::system::SystemError;
-use rashomon_harness::workload::WorkloadName;
-use rashomon_harness::workload::bank::ACCOUNTS;
 
 use super::{SMOKE_TEST_KEY, SMOKE_TEST_MESSAGE, SmokeTest, never_succeeded_error, setup_error};
 

@@ -6,12 +6,14 @@ use std::time::Instant;
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 use rashomon_checker::history::Value;
+use rashomon_harness::internal::client::TIMEOUT;
+use rashomon_harness::internal::workload::Generator;
 use rashomon_harness::operation::{Operation, Outcome};
 use rashomon_harness::plan::Plan;
 use rashomon_harness::system::{Client, SystemError};
-use rashomon_harness::workload::Generator;
 
-use super::{CLIENT_ERROR_PREFIX, RETRY_DELAY, SMOKE_TEST_KEY, TIMEOUT, setup_error};
+use super::{RETRY_DELAY, SMOKE_TEST_KEY, setup_error};
+use crate::store_file::clients::client_program::CLIENT_ERROR_PREFIX;
 
 /// Number of operations to request from the generator.
 const SAMPLE_SIZE: usize = 30;

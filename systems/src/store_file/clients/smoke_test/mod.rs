@@ -11,21 +11,22 @@
 
 mod collections;
 pub(crate) mod custom;
-mod survey;
+pub(crate) mod survey;
 
 use std::time::{Duration, Instant};
 
 use rashomon_checker::history::Value;
-use rashomon_harness::facts::is_mismatch;
-use rashomon_harness::operation::{Operation, Outcome, Step, TRANSACTION, steps};
-use rashomon_harness::plan::{MissingOperation, Plan};
+use rashomon_harness::internal::client::TIMEOUT;
+use rashomon_harness::internal::facts::is_mismatch;
+use rashomon_harness::internal::operation::transaction::{Step, TRANSACTION, steps};
+use rashomon_harness::internal::plan::capabilities::MissingOperation;
+use rashomon_harness::operation::{Operation, Outcome};
+use rashomon_harness::plan::{Plan, WorkloadName};
 use rashomon_harness::system::{Client, Cluster, SystemError};
-use rashomon_harness::workload::WorkloadName;
 
 use super::client_program::CLIENT_ERROR_PREFIX;
-use crate::client::api::TIMEOUT;
 use crate::store_file::nodes::cluster::StoreFileCluster;
-pub(crate) use survey::Survey;
+use survey::Survey;
 
 pub(super) const RETRY_DELAY: Duration = Duration::from_millis(50);
 /// Time that a write may take to become visible before the smoke test treats it as missing.
@@ -470,7 +471,11 @@ fn setup_error(why: &str) -> SystemError {
 mod tests {
     use std::collections::BTreeMap;
 
+    use rashomon_checker::internal::consistency::objects::MISMATCH;
+    use rashomon_harness::internal::client::TIMEOUT;
+    use rashomon_harness::internal::plan::capabilities::MissingOperation;
     use rashomon_harness::operation::Answer;
+    use rashomon_harness::plan::WorkloadName;
     use rashomon_harness::system::BoxFuture;
     use rashomon_nemesis::Node;
 
@@ -596,7 +601,7 @@ mod tests {
         for (cas_rejections, is_missing) in [
             ((0, ""), false),
             ((CAS_REJECTIONS - 1, "no leader"), false),
-            ((u32::MAX, rashomon_checker::consistency::MISMATCH), false),
+            ((u32::MAX, MISMATCH), false),
             ((u32::MAX, "unknown operation"), true),
         ] {
             let mut client = MockClient { cas_rejections, ..MockClient::default() };

@@ -133,7 +133,6 @@ pub(super) const TABLES: [&Keys; 19] = [
 
 /// Returns every supported key of a Compose file, such as `healthcheck.test`. The test suite compares
 /// each with a real runtime.
-#[doc(hidden)]
 pub fn supported_compose_keys() -> Vec<String> {
     let names = |table: &'static Keys| {
         table.supported.split_whitespace().map(move |name| format!("{}{name}", table.prefix))

@@ -16,21 +16,21 @@
 //! | `secrets` | the values and files that runs must not store |
 //! | `starter` | the store file that `rashomon init --from` writes |
 
-mod attributes;
+pub(crate) mod attributes;
 mod env_file;
-mod keys;
+pub mod keys;
 mod loader;
 mod merge;
 mod mounts;
 mod project;
-mod published;
+pub(crate) mod published;
 mod reading;
 mod references;
 mod restart;
 mod secrets;
 mod service;
 mod sharing;
-pub(crate) mod starter;
+pub mod starter;
 #[cfg(test)]
 mod tests;
 mod values;
@@ -41,10 +41,9 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::cluster::monitor::RestartPolicy;
-pub(crate) use attributes::Attributes;
-pub use keys::supported_compose_keys;
-pub(crate) use published::Publication;
+use crate::cluster::monitor::restarts::RestartPolicy;
+use attributes::Attributes;
+use published::Publication;
 
 /// The services of a Compose file.
 #[derive(Clone, Debug)]

@@ -3,11 +3,12 @@
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
+use super::attributes::Attributes;
 use super::loader::Model;
 use super::reading::{Reading, normalize};
 use super::service::valid_name;
 use super::yaml::Node;
-use super::{Attributes, Mount, MountSource, keys};
+use super::{Mount, MountSource, keys};
 
 /// Returns the mounts of `service`. Of several with the same target, the last one wins.
 pub(super) fn read(

@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Component, Path, PathBuf};
 
-use rashomon_harness::system::redaction::Secret;
-use rashomon_harness::text_file;
+use rashomon_harness::internal::run_files::redaction::secret::Secret;
+use rashomon_harness::internal::text::text_file;
 
 use super::secrets::Secrets;
+use crate::store_file::containers::compose::attributes::Attributes;
 
 /// Limit on the size of one file, and of one value after interpolation.
 pub(super) const MAX_FILE_BYTES: usize = 1 << 20;
@@ -27,7 +28,7 @@ pub(super) struct Reading {
     pub(super) unset_variables: BTreeSet<String>,
     pub(super) references: super::references::References,
     /// The volumes with `type: tmpfs`, by name.
-    pub(super) tmpfs_volumes: BTreeMap<String, super::Attributes>,
+    pub(super) tmpfs_volumes: BTreeMap<String, Attributes>,
     pub(super) notes: Vec<String>,
     pub(super) secrets: Secrets,
     expanded_bytes: usize,

@@ -4,7 +4,7 @@ use super::keys;
 use super::reading::Reading;
 use super::service::count;
 use super::yaml::Node;
-use crate::cluster::monitor::RestartPolicy;
+use crate::cluster::monitor::restarts::RestartPolicy;
 
 /// Returns the policy of `service`. As in Compose, `deploy.restart_policy` takes precedence.
 pub(super) fn read(service: &Node, reading: &mut Reading) -> Result<RestartPolicy, String> {

@@ -4,8 +4,10 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;
 
-use rashomon_harness::run::inputs::files_below;
-use rashomon_harness::system::redaction::{self, Secret, is_secret};
+use rashomon_harness::internal::run_files::inputs::saving::files_below;
+use rashomon_harness::internal::run_files::redaction;
+use rashomon_harness::internal::run_files::redaction::recognition::is_secret;
+use rashomon_harness::internal::run_files::redaction::secret::Secret;
 
 use super::loader::Model;
 use super::variables::Variables;

@@ -4,8 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::path::{Path, PathBuf};
 
+use super::attributes::Attributes;
 use super::reading::{Reading, display_name};
-use super::{Attributes, Mount, MountSource, Service};
+use super::{Mount, MountSource, Service};
 
 /// Turns each of the `volumes` with `type: tmpfs` into a plain `tmpfs`, unless several nodes mount
 /// it. Docker keeps its files for as long as any of them runs.

@@ -17,7 +17,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use std::{fmt, fs};
 
-use rashomon_nemesis::runner::{self, CommandError};
+use rashomon_nemesis::internal::os::runner::{self, CommandError};
 use serde_json::Value as Json;
 use sha2::{Digest, Sha256};
 use tokio::process::Command;

@@ -2,20 +2,22 @@
 //!
 //! Every error names the file, the line where there is one, and what to write instead.
 
-mod request;
+pub(crate) mod request;
 mod sql_error;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use rashomon_checker::consistency::Clocks;
-use rashomon_harness::guarantees::Guarantees;
+use rashomon_checker::verdict::Guarantees;
+use rashomon_harness::internal::run_files::inputs::is_saved_copy;
+use rashomon_harness::internal::run_files::redaction::credentials::withhold_from_file;
+use rashomon_harness::internal::run_files::redaction::redact_output;
+use rashomon_harness::internal::system::variation::Variation;
+use rashomon_harness::internal::text::text_file;
+use rashomon_harness::internal::workload;
 use rashomon_harness::operation::Operation;
-use rashomon_harness::run::inputs::is_saved_copy;
-use rashomon_harness::system::Variation;
-use rashomon_harness::system::redaction::credentials::withhold_from_file;
-use rashomon_harness::system::redaction::redact_output;
-use rashomon_harness::workload::{self, WorkloadName};
+use rashomon_harness::plan::WorkloadName;
 use rashomon_nemesis::Node;
 use serde::Deserialize;
 use toml::Spanned;
@@ -28,7 +30,7 @@ use super::settings::{self, CLOCKS_SETTING};
 use super::template::{ListFormat, MemberScope, NodeScope, Template};
 use super::validation::{locate_error, place_of};
 use super::vary::SettingValues;
-use crate::cluster::monitor::{ExpectedExit, Pattern, Rules};
+use crate::cluster::monitor::rules::{ExpectedExit, Pattern, Rules};
 use crate::store_file::clients::custom_workloads::{CustomOperation, Workload};
 use crate::store_file::clients::response::Condition;
 use crate::store_file::clients::test_commands::CommandSetup;
@@ -39,8 +41,8 @@ use crate::store_file::nodes::custom_faults::CustomFault;
 use crate::store_file::nodes::faults::FaultCommands;
 use crate::store_file::nodes::leader::Leader;
 use crate::store_file::nodes::topology::Topology;
-pub(crate) use request::{Headers, Request, RequestLine};
-pub(crate) use sql_error::SqlErrorCondition;
+use request::{Request, RequestLine};
+use sql_error::SqlErrorCondition;
 
 /// The operations that have a dedicated table, such as `[read]`.
 const OPERATIONS_WITH_OWN_TABLE: [&str; 8] =
@@ -414,13 +416,13 @@ impl File {
         settings: &[(String, String)],
     ) -> Result<(Self, Vec<WorkloadName>), String> {
         let name = path.display();
-        let text = rashomon_harness::text_file::read(path).map_err(|error| {
+        let text = text_file::read(path).map_err(|error| {
             format!("cannot read {name}: {error}; `rashomon init store.toml` writes one")
         })?;
         if is_saved_copy(path) {
             // The copy has variables in place of the original's credentials.
             let original = directory.join(path.file_name().unwrap_or_default());
-            withhold_from_file(&rashomon_harness::text_file::read(&original).unwrap_or_default());
+            withhold_from_file(&text_file::read(&original).unwrap_or_default());
         }
         let file = Self::of_text((path, &withhold_from_file(&text)), directory, settings);
         file.map_err(|FileError { line, message }| match line {

@@ -2,7 +2,7 @@
 
 use serde::Deserialize;
 
-use crate::store_file::clients::response::TextTest;
+use crate::store_file::clients::response::text_test::TextTest;
 
 /// A condition on an SQL error: `CODE`, `CODE ^= PREFIX` or `CODE ~= REGEX`. The code is an
 /// SQLSTATE such as `40001`, a class such as `23xxx`, or MySQL's error number. The prefix or

@@ -14,12 +14,15 @@ use std::hash::Hash;
 
 use rustc_hash::FxHashMap;
 
-use crate::engines::elements::search::{Answer, Effort, RankSet, Reserve, Reserved, Trail};
+use crate::engines::elements::search::first_violation::{Answer, Effort};
+use crate::engines::elements::search::persistent::{RankSet, Trail};
+use crate::engines::elements::search::reserve::{Reserve, Reserved};
 use crate::engines::elements::timeline::Event;
-use crate::engines::{Budget, Resource};
-use crate::history::NEVER;
+use crate::history::operation::NEVER;
+use crate::model::Call;
+use crate::model::budget::{Budget, Resource};
+use crate::model::objects::container::ContainerOperation;
 use crate::model::objects::container_items::RemovalOrder;
-use crate::model::{Call, ContainerOperation};
 
 /// The value of a take that found nothing, which ranks after all others, and that of a take whose
 /// result is unknown.

@@ -10,11 +10,11 @@
 //! earlier, and so may need the item. Otherwise it can do no harm, and is done at once.
 
 use super::{NOTHING, Pair, Partner, Prefix, Unmatched};
-use crate::engines::elements::search::{
-    self, Answer, Effort, Node, RankSet, Rating, Space, Successors, Trail,
-};
-use crate::engines::{Budget, Resource};
-use crate::history::NEVER;
+use crate::engines::elements::search::first_violation::{Answer, Effort};
+use crate::engines::elements::search::persistent::{RankSet, Trail};
+use crate::engines::elements::search::{self, Node, Rating, Space, Successors};
+use crate::history::operation::NEVER;
+use crate::model::budget::{Budget, Resource};
 
 pub(super) fn solve(
     prefix: &Prefix,

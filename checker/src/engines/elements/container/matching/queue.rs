@@ -8,11 +8,11 @@
 //! While a take that found nothing is open, there is also the choice of emptying the queue now.
 
 use super::{NOTHING, Pair, Partner, Prefix, Unmatched};
-use crate::engines::elements::search::{
-    self, Answer, Effort, Node, Rating, Space, Successors, Trail,
-};
-use crate::engines::{Budget, Resource};
-use crate::history::NEVER;
+use crate::engines::elements::search::first_violation::{Answer, Effort};
+use crate::engines::elements::search::persistent::Trail;
+use crate::engines::elements::search::{self, Node, Rating, Space, Successors};
+use crate::history::operation::NEVER;
+use crate::model::budget::{Budget, Resource};
 
 /// Penalty for each pair of puts that a state has matched against the order of their completions.
 const INVERSION_PENALTY: i64 = 8;

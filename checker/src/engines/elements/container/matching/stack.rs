@@ -13,8 +13,9 @@ use std::rc::Rc;
 
 use super::stack_set::{Item, StackSet};
 use super::{NOTHING, Pair, Partner, Prefix, Unmatched};
-use crate::engines::elements::search::{self, Answer, Effort, Node, Rating, Space, Successors};
-use crate::engines::{Budget, Resource};
+use crate::engines::elements::search::first_violation::{Answer, Effort};
+use crate::engines::elements::search::{self, Node, Rating, Space, Successors};
+use crate::model::budget::{Budget, Resource};
 
 /// Indeterminate takes are used in invocation order if more than this many are available.
 const PLENTY: u32 = 32;

@@ -11,7 +11,7 @@
 use std::rc::Rc;
 
 use super::Pair;
-use crate::engines::elements::search::{Link, Trail};
+use crate::engines::elements::search::persistent::{Link, Trail};
 
 /// Maximum number of subtrees that one union visits, and the maximum depth.
 const MAX_UNION_VISITS: usize = 4096;

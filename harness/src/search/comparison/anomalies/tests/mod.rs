@@ -4,13 +4,18 @@ mod oracle;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rashomon_checker::consistency::{Options, staleness_of};
-use rashomon_checker::history::read_timed_events;
+use rashomon_checker::History;
+use rashomon_checker::internal::consistency::options::Options;
+use rashomon_checker::internal::consistency::staleness::staleness_of;
+use rashomon_checker::internal::history::operation::Outcome;
+use rashomon_checker::internal::history::read::read_timed_events;
 
-use super::AnomalyKind::*;
+use super::kind::AnomalyKind::*;
 use super::*;
+use crate::run::final_readers::FINAL_READERS;
 use crate::search::comparison::test_store;
-use crate::workload::{ALL, MAELSTROM_ONLY, WorkloadName};
+use crate::workload::name::WorkloadName;
+use crate::workload::{ALL, MAELSTROM_ONLY};
 
 /// Returns every workload except `echo`, which stores nothing.
 fn workloads() -> impl Iterator<Item = WorkloadName> {

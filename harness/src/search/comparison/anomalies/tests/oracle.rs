@@ -2,12 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rashomon_checker::history::{History, Operation, Outcome, Value};
+use rashomon_checker::History;
+use rashomon_checker::history::Value;
+use rashomon_checker::internal::history::operation::{Operation, Outcome};
 
-use super::AnomalyKind::{self, *};
-use crate::operation::{field, steps};
-use crate::run::FINAL_READERS;
-use crate::workload::bank::ACCOUNTS;
+use crate::operation::functions::field;
+use crate::operation::transaction::steps;
+use crate::run::final_readers::FINAL_READERS;
+use crate::search::comparison::anomalies::kind::AnomalyKind;
+use crate::search::comparison::anomalies::kind::AnomalyKind::*;
+use crate::workload::transactions::bank::ACCOUNTS;
 
 type Counts = BTreeMap<AnomalyKind, u64>;
 

@@ -4,16 +4,21 @@ use std::fs;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use rashomon_checker::history::{Process, read_file};
-use rashomon_nemesis::SeenPoint;
+use rashomon_checker::internal::history::event::Process;
+use rashomon_checker::internal::history::read::read_file;
+use rashomon_nemesis::internal::language::fault::crash_point::SeenPoint;
 
 use super::executor::{Clock, EarlyEnd, Executor};
 use crate::plan::Plan;
-use crate::run::run_dir::RunDir;
-use crate::search::campaign::{Cell, Ending, Record};
+use crate::run_files::run_dir::RunDir;
 use crate::search::hunt::coverage::point_coverage::is_outside_store;
-use crate::search::hunt::outcome::late_steps;
-use crate::search::hunt::{Choices, Entry, Hunt, Outcome, Timeline, Trial};
+use crate::search::hunt::outcome::Outcome;
+use crate::search::hunt::outcome::late::late_steps;
+use crate::search::hunt::search_space::Choices;
+use crate::search::hunt::state::{Entry, Hunt};
+use crate::search::hunt::timeline::Timeline;
+use crate::search::hunt::trial::Trial;
+use crate::search::triage::record::{Cell, Ending, Record};
 use crate::system::{System, Unsuitable};
 
 /// Returns the store and the plan for a trial.

@@ -3,11 +3,15 @@ use std::path::Path;
 use super::*;
 use crate::judge::Judged;
 use crate::results::Results;
-use crate::search::campaign::Shard;
-use crate::search::hunt::scheduler::Progress;
+use crate::run_files::run_dir::RunDir;
+use crate::search::campaign::plan::Shard;
+use crate::search::hunt::plan;
+use crate::search::hunt::scheduler::executor::Progress;
+use crate::search::hunt::search_space::Space;
+use crate::search::hunt::state::Hunt;
 use crate::search::hunt::tests::store_without_checksums;
-use crate::search::hunt::{Space, plan};
-use crate::search::triage::Ordinary;
+use crate::search::triage::node_logs::Ordinary;
+use crate::search::triage::record::{Cell, Ending, Record};
 
 /// An executor whose runs are valid, unless they are stopped early.
 struct FakeExecutor(Ordinary);
@@ -53,7 +57,8 @@ impl Executor for FakeExecutor {
 #[test]
 fn each_part_of_a_resumed_hunt_completes_a_run_before_late_runs_are_stopped() {
     let store: Arc<dyn System> = Arc::new(store_without_checksums());
-    let (space, hunt) = (Space::of(&[&*store]).unwrap(), Mutex::<Hunt>::default());
+    let (space, hunt) =
+        (Space::of(&[&*store], None, Vec::new()).unwrap(), Mutex::<Hunt>::default());
     for part in 0..3 {
         let age = hunt.lock().unwrap().age();
         let runner = TrialRunner {

@@ -3,10 +3,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Restriction, Space};
-use crate::plan::Capabilities;
-use crate::search::campaign::Ending;
-use crate::search::hunt::{Entry, Hunt, Trial};
+use rashomon_checker::internal::common::sort;
+
+use super::Space;
+use super::store_config::Restriction;
+use crate::plan::capabilities::Capabilities;
+use crate::search::hunt::state::{Entry, Hunt};
+use crate::search::hunt::trial::Trial;
+use crate::search::triage::record::Ending;
 use crate::text::figures::many;
 
 /// Number of failed runs after which a condition is dropped, if no run with it has worked.
@@ -32,7 +36,7 @@ enum Condition<'a> {
 /// The part of a search space in which runs can work.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
-pub struct Narrowed {
+pub(crate) struct Narrowed {
     /// The remaining space, which is never empty.
     pub space: Space,
     /// The parts that were dropped, each with the reason.
@@ -46,7 +50,7 @@ impl Space {
     /// Returns this space without the runs that cannot work, according to the `capabilities` of the
     /// stores and the log of `hunt`. If no run can work, nothing is dropped, so that the hunt ends
     /// with the errors of its runs.
-    pub fn narrowed(&self, capabilities: &[Capabilities], hunt: &Hunt) -> Narrowed {
+    pub(crate) fn narrowed(&self, capabilities: &[Capabilities], hunt: &Hunt) -> Narrowed {
         let whole = || Narrowed {
             space: self.clone(),
             dropped: BTreeMap::new(),
@@ -122,7 +126,7 @@ impl Space {
             suspects(entry).for_each(|suspect| failures.entry(suspect).or_default().push(entry));
         }
         failures.retain(|condition, entries| {
-            rashomon_checker::sort::by(entries, |entry| suspects(entry).count());
+            sort::by(entries, |entry| suspects(entry).count());
             let is_cause = suspects(entries[0]).count() == 1;
             let is_users_choice = *condition == Condition::Store(&self.targets[0].store);
             entries.len() >= FAILURES_BEFORE_DROPPING && is_cause && !is_users_choice

@@ -1,14 +1,21 @@
 use std::ops::RangeInclusive;
 
+use rashomon_checker::verdict::Guarantees;
 use rashomon_nemesis::{FaultKind, FaultKinds};
 
 use super::*;
-use crate::guarantees::Guarantees;
-use crate::plan::{MissingOperation, Plan};
-use crate::run::run_dir::RunDir;
-use crate::search::campaign::{Record, Shard};
-use crate::search::hunt::{Choices, Outcome, plan};
-use crate::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
+use crate::plan::Plan;
+use crate::plan::capabilities::{Capabilities, MissingOperation};
+use crate::run_files::run_dir::RunDir;
+use crate::search::campaign::plan::Shard;
+use crate::search::hunt::outcome::Outcome;
+use crate::search::hunt::plan;
+use crate::search::hunt::search_space::Choices;
+use crate::search::hunt::state::Hunt;
+use crate::search::hunt::trial::Trial;
+use crate::search::triage::record::{Ending, Record};
+use crate::system::profile::Profile;
+use crate::system::{BoxFuture, Cluster, System, SystemError, Unsuitable};
 
 const STORES: [&str; 3] = ["store", "store:a=1", "store:b=1"];
 const RUNS: u64 = 80;
@@ -66,7 +73,7 @@ impl System for FakeStore {
 
 fn space(has_disk_faults: bool) -> Space {
     let stores = STORES.map(|name| FakeStore { name, has_disk_faults, unimplemented: Vec::new() });
-    Space::of(&stores.each_ref().map(|it| it as &dyn System)).unwrap()
+    Space::of(&stores.each_ref().map(|it| it as &dyn System), None, Vec::new()).unwrap()
 }
 
 /// Simulates a hunt in which a run fails to start if `fails` returns `true`. Returns the final

@@ -6,7 +6,7 @@
 //! through here. This guards against misconfiguration, not against a malicious program.
 
 mod datagrams;
-mod sockets;
+pub(crate) mod sockets;
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, SocketAddrV4, UdpSocket};
 use std::os::fd::OwnedFd;
@@ -18,14 +18,13 @@ use rustix::net::{AddressFamily, SocketFlags, SocketType, sockopt};
 
 use super::caller::{Address, Caller};
 use super::routes::Routes;
+use crate::inject::hosts::loopback::sandbox::files_directory;
 use crate::language::nodes::Node;
 use crate::os::seccomp::bpf::{self, ALLOW, REPORT, if_argument_is, if_call};
 use crate::os::seccomp::{self, Answer, Notification};
 use crate::os::shortage::Shortage;
 use crate::os::socket_options::bind_without_port;
-use sockets::NewSocket;
-
-pub(super) use sockets::Sockets;
+use sockets::{NewSocket, Sockets};
 
 /// Returns the filter that reports the calls which create a socket or name an address.
 pub(super) fn filter() -> Vec<sock_filter> {
@@ -391,7 +390,7 @@ impl SocketCall<'_> {
         match nodes.find(|(_, sockets)| sockets.unix_paths.contains(path)).map(|(node, _)| *node) {
             Some(owner) => self.routes.note_bypass((self.node, owner), "a Unix socket"),
             // The node may have renamed its socket.
-            None if path.starts_with(crate::hosts::files_directory()) => {}
+            None if path.starts_with(files_directory()) => {}
             None if path.is_absolute() => return Err(Errno::NOENT),
             None => return Err(Errno::CONNREFUSED),
         }

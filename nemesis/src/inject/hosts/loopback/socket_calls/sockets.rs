@@ -9,7 +9,7 @@ use rustix::fs::{OFlags, fcntl_getfl, fcntl_setfl};
 use rustix::io::{Errno, Result};
 use rustix::net::sockopt;
 
-use super::Caller;
+use crate::inject::hosts::loopback::caller::Caller;
 use crate::os::seccomp::Answer;
 
 /// What is known about the sockets of one node.

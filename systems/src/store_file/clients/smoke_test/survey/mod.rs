@@ -9,12 +9,15 @@ use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use rashomon_checker::history::Value;
-use rashomon_harness::operation::{Operation, Outcome, Step, TRANSACTION};
-use rashomon_harness::plan::MissingOperation;
+use rashomon_harness::internal::client::TIMEOUT;
+use rashomon_harness::internal::operation::transaction::{Step, TRANSACTION};
+use rashomon_harness::internal::plan::capabilities::MissingOperation;
+use rashomon_harness::operation::{Operation, Outcome};
+use rashomon_harness::plan::WorkloadName;
 use rashomon_harness::system::Client;
-use rashomon_harness::workload::WorkloadName;
 
-use super::{CLIENT_ERROR_PREFIX, SMOKE_TEST_KEY, TIMEOUT, WriteReadCheck, collections};
+use super::{SMOKE_TEST_KEY, WriteReadCheck, collections};
+use crate::store_file::clients::client_program::CLIENT_ERROR_PREFIX;
 
 /// Number of rejections in a row after which the survey starts.
 const REJECTIONS_BEFORE_SURVEY: u32 = 2;

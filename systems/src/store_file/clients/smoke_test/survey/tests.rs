@@ -1,6 +1,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
+use rashomon_harness::internal::client::TIMEOUT;
+use rashomon_harness::internal::plan::capabilities::MissingOperation;
 use rashomon_harness::operation::Answer;
+use rashomon_harness::plan::WorkloadName;
 use rashomon_harness::system::BoxFuture;
 use rashomon_nemesis::Node;
 use tokio::task::JoinSet;

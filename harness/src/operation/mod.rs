@@ -14,12 +14,18 @@
 //! A transaction is one operation whose value is a list of steps, as in Jepsen's histories:
 //! `[["r", "x0", null], ["append", "x1", 7]]`. Its result is the same list with what the reads saw.
 
+pub(crate) mod functions;
+pub(crate) mod transaction;
+
 use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
 use rashomon_checker::history::Value;
 use rashomon_nemesis::Node;
+
+use self::functions::{ACCOUNT_FIELDS, field, is_read, transfer};
+use self::transaction::{Step, TRANSACTION, steps};
 
 /// One operation that a client is to perform.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -32,6 +38,28 @@ pub struct Operation {
     pub value: Value,
 }
 
+impl Operation {
+    /// Returns whether the operation is read-only. An indeterminate read constrains nothing, so it
+    /// can be recorded as failed.
+    pub fn is_read(&self) -> bool {
+        is_read(&self.f, || self.value.clone())
+    }
+
+    /// Returns the key as text, or an empty string if there is no key.
+    pub fn key_name(&self) -> String {
+        self.key.as_ref().map_or_else(String::new, Value::name)
+    }
+
+    /// Returns the expected and the new value of a compare-and-set.
+    pub fn expected_and_new(&self) -> Option<(&Value, &Value)> {
+        match self.value.as_list() {
+            Some([expected, new]) if &*self.f == "cas" => Some((expected, new)),
+            _ => None,
+        }
+    }
+}
+
+#[doc(hidden)]
 impl Operation {
     /// Creates an operation on `key`.
     pub fn new(f: &str, key: Value, value: impl Into<Value>) -> Self {
@@ -60,7 +88,6 @@ impl Operation {
 
     /// Returns whether `result` repeats the steps of this transaction, with only the values of
     /// reads filled in.
-    #[doc(hidden)]
     pub fn is_repeated_by(&self, result: &Value) -> bool {
         let (requested, returned) = (self.steps(), result.as_list().unwrap_or_default());
         let is_same_step = |(requested, returned): (&Step, &Value)| {
@@ -83,108 +110,6 @@ impl Operation {
             }
             (None, _) => self.steps().into_iter().map(|step| step.key).collect(),
         }
-    }
-
-    /// Returns whether the operation is read-only. An indeterminate read constrains nothing, so it
-    /// can be recorded as failed.
-    pub fn is_read(&self) -> bool {
-        is_read(&self.f, || self.value.clone())
-    }
-
-    /// Returns the key as text, or an empty string if there is no key.
-    pub fn key_name(&self) -> String {
-        self.key.as_ref().map_or_else(String::new, Value::name)
-    }
-
-    /// Returns the expected and the new value of a compare-and-set.
-    pub fn expected_and_new(&self) -> Option<(&Value, &Value)> {
-        match self.value.as_list() {
-            Some([expected, new]) if &*self.f == "cas" => Some((expected, new)),
-            _ => None,
-        }
-    }
-}
-
-/// The function name of transactions.
-#[doc(hidden)]
-pub const TRANSACTION: &str = "txn";
-
-/// The fields of a `transfer` value that hold account names.
-const ACCOUNT_FIELDS: [&str; 2] = ["from", "to"];
-
-/// One step of a transaction.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-#[doc(hidden)]
-pub struct Step {
-    /// The step's function: `r` (read), `w` (write) or `append`.
-    pub f: Arc<str>,
-    /// The key that the step reads or writes.
-    pub key: Value,
-    /// The value written, or the value read (nil until the read has returned).
-    pub value: Value,
-}
-
-impl Step {
-    /// Creates a read of `key`.
-    pub fn read(key: Value) -> Self {
-        Step { f: "r".into(), key, value: Value::Nil }
-    }
-
-    /// Creates a write that replaces the value of `key`.
-    pub fn write(key: Value, value: impl Into<Value>) -> Self {
-        Step { f: "w".into(), key, value: value.into() }
-    }
-
-    /// Creates an append to the list at `key`.
-    pub fn append(key: Value, value: impl Into<Value>) -> Self {
-        Step { f: "append".into(), key, value: value.into() }
-    }
-
-    /// Returns whether the step is a read.
-    pub fn is_read(&self) -> bool {
-        &*self.f == "r"
-    }
-
-    fn of(value: &Value) -> Option<Self> {
-        let [f, key, value] = value.as_list()? else { return None };
-        Some(Step { f: f.as_text()?.into(), key: key.clone(), value: value.clone() })
-    }
-}
-
-impl From<Step> for Value {
-    fn from(step: Step) -> Value {
-        Value::list([Value::Text(step.f), step.key, step.value])
-    }
-}
-
-/// Parses the steps from a transaction's value.
-#[doc(hidden)]
-pub fn steps(value: &Value) -> impl Iterator<Item = Step> {
-    value.as_list().unwrap_or_default().iter().filter_map(Step::of)
-}
-
-/// Returns whether an operation with function `f` is read-only. `value` is evaluated only for
-/// transactions.
-#[doc(hidden)]
-pub fn is_read(f: &str, value: impl FnOnce() -> Value) -> bool {
-    match f {
-        // `generate` (an ID), `echo` and `assign` (logs to a consumer) do not change stored data,
-        // so they count as reads.
-        "read" | "get" | "generate" | "echo" | "poll" | "assign" => true,
-        "fetch" | "alive" | "watch" => true,
-        TRANSACTION => steps(&value()).all(|step| step.is_read()),
-        _ => false,
-    }
-}
-
-/// Returns whether an operation observes the store's state. Unlike [`is_read`], this includes
-/// operations that also modify it, such as `dequeue`.
-#[doc(hidden)]
-pub fn observes_state(f: &str, value: impl FnOnce() -> Value) -> bool {
-    match f {
-        "dequeue" | "drain" => true,
-        TRANSACTION => steps(&value()).any(|step| step.is_read()),
-        _ => is_read(f, value),
     }
 }
 
@@ -216,7 +141,6 @@ pub struct Answer {
      `enqueue INT`, `dequeue`, `drain`, or `txn` followed by a comma-separated list of \
      `r KEY`, `w KEY INT` and `append KEY INT`"
 )]
-#[doc(hidden)]
 pub struct OperationError(String);
 
 impl fmt::Display for Operation {
@@ -238,20 +162,6 @@ impl fmt::Display for Operation {
             }
             value => write!(f, " {value}"),
         }
-    }
-}
-
-/// Returns the field `name` if `value` is a map that has it.
-#[doc(hidden)]
-pub fn field<'a>(value: &'a Value, name: &str) -> Option<&'a Value> {
-    let Value::Map(pairs) = value else { return None };
-    pairs.iter().find(|(key, _)| key.as_text() == Some(name)).map(|(_, value)| value)
-}
-
-impl fmt::Display for Step {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}", self.f, self.key.name())?;
-        if self.value.is_nil() { Ok(()) } else { write!(f, " {}", self.value) }
     }
 }
 
@@ -316,13 +226,6 @@ fn parse_single_operation(words: &[&str]) -> Option<Operation> {
         _ => return None,
     };
     Some(Operation::new(f, Value::text(key), value))
-}
-
-/// Creates an operation that transfers `amount` between two bank accounts.
-#[doc(hidden)]
-pub fn transfer(from: &str, to: &str, amount: impl Into<Value>) -> Operation {
-    let parts = [("from", from.into()), ("to", to.into()), ("amount", amount.into())];
-    Operation::keyless("transfer", Value::map(parts.map(|(name, value)| (name.into(), value))))
 }
 
 #[cfg(test)]

@@ -1,12 +1,15 @@
 //! Invariant checkers, which inspect the nodes' internal state during a simulated run and report
 //! violations that clients might never notice.
 
+pub(crate) mod promise;
+
+use promise::Promise;
+use promise::Records;
 use std::fmt;
 
 use crate::kv::Key;
 use crate::observe::cut::Cut;
 use crate::replica::{NodeId, Replica, RequestId, Slot};
-use rustc_hash::FxHashMap;
 use serde::Serialize;
 
 /// An invariant violation.
@@ -27,23 +30,16 @@ impl InvariantViolation {
     /// Records at which point the violation was detected, by appending a tag such as ` [restart]`
     /// to [`what`](Self::what).
     #[must_use]
-    pub fn at(mut self, occasion: Occasion) -> Self {
+    pub(crate) fn at(mut self, occasion: Occasion) -> Self {
         self.what += occasion.tag();
         self
-    }
-
-    /// Returns the point at which the violation was detected, if [`at`](Self::at) recorded one. Use
-    /// this instead of matching the description's wording.
-    pub fn occasion(&self) -> Option<Occasion> {
-        [Occasion::Restart, Occasion::Vote].into_iter().find(|it| self.what.ends_with(it.tag()))
     }
 }
 
 /// The point at which a violation was detected, for invariants that are checked at several points.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-#[doc(hidden)]
-pub enum Occasion {
+pub(crate) enum Occasion {
     /// A node restarted from its disk.
     Restart,
     /// A node sent a vote.
@@ -89,23 +85,6 @@ impl<R: Replica> InvariantChecker<R> for NoInvariants {
         Vec::new()
     }
 }
-
-/// A sent message that its sender must honour even after a crash, such as a Raft vote or a Paxos
-/// promise.
-#[derive(Clone, Debug)]
-#[doc(hidden)]
-pub struct Promise<M> {
-    /// The sender.
-    pub from: NodeId,
-    /// The recipient.
-    pub to: NodeId,
-    /// The message.
-    pub message: M,
-}
-
-/// The durable records on a node's disk.
-#[doc(hidden)]
-pub type Records<R> = FxHashMap<Slot, <R as Replica>::Record>;
 
 /// An invariant checker, which inspects the nodes' internal state during a simulated run without
 /// influencing it.

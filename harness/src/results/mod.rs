@@ -1,28 +1,31 @@
 //! The results of a run, as written to `results.json`. The schema is versioned: fields may be added
 //! at any time, but a field's meaning changes only with [`Results::SCHEMA`].
 
+pub(crate) mod messages;
+pub(crate) mod remarks;
+pub(crate) mod statistics;
+
 use std::path::PathBuf;
 use std::{fs, io};
 
-use rashomon_checker::verdict::{self, FindingKind, Findings};
-#[doc(no_inline)]
-pub use rashomon_checker::verdict::{Counterexample as Finding, OperationLine, VerdictKind};
+use rashomon_checker::VerdictKind;
+use rashomon_checker::internal::verdict::counterexample::{
+    Counterexample as Finding, OperationLine,
+};
+use rashomon_checker::internal::verdict::finding::{self, FindingKind, Findings};
+use rashomon_checker::internal::verdict::guarantees::{self, LINEARIZABLE, Row, Status};
 use serde::{Deserialize, Serialize};
 
-use crate::facts::{self, Note, NoteKind};
-use crate::guarantees::{self, LINEARIZABLE, Row, Status};
+use self::messages::MessageLine;
+use self::statistics::{Coverage, FunctionSummary};
+use crate::facts::findings::invariant_name;
+use crate::facts::notes::{Note, NoteKind};
 use crate::judge::cause::Cause;
 use crate::plan::Plan;
-use crate::run::Recovery;
-use crate::run::fault_log::{FaultSpan, LeaderChange, MemoryUse};
-use crate::run::run_dir::RunDir;
+use crate::run::recovery::Recovery;
 use crate::run_files::format1;
+use crate::run_files::run_dir::RunDir;
 use crate::text::figures::{count, many};
-
-#[doc(hidden)]
-pub use crate::facts::{
-    CAVEAT_PREFIX, DIFFERENCES_NOTE, NODE_DATA_NOTE, SERVICES_NOTE, SETTINGS_NOTE,
-};
 
 /// The outcome of one run.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -80,12 +83,12 @@ pub struct Results {
     pub plan: Plan,
 }
 
+#[doc(hidden)]
 impl Results {
     /// The current version of the schema.
     pub const SCHEMA: u32 = 2;
 
     /// Returns the command that repeats the run, if only the user's own program or test can do so.
-    #[doc(hidden)]
     pub fn own_program_command(&self) -> Option<&str> {
         let is_ours = self.reproduce.is_empty() || self.reproduce.starts_with("rashomon ");
         (!is_ours).then_some(&self.reproduce)
@@ -93,7 +96,6 @@ impl Results {
 
     /// Returns the names of n1, n2 and so on that the run's faults, schedule or directory record, if
     /// any.
-    #[doc(hidden)]
     pub fn node_names(&self) -> Vec<String> {
         let recorded = self.coverage.node_names();
         match self.plan.faults.explicit_schedule() {
@@ -139,11 +141,11 @@ impl Results {
 
     /// Returns the finding behind the verdict, if the results do not list it. The first two
     /// releases stored only the verdict and its explanation.
-    pub(crate) fn unlisted_finding(&self) -> Option<verdict::Finding> {
+    pub(crate) fn unlisted_finding(&self) -> Option<finding::Finding> {
         if self.findings().verdict() == self.verdict {
             return None;
         }
-        let finding = |kind| verdict::Finding::new(kind, &self.why);
+        let finding = |kind| finding::Finding::new(kind, &self.why);
         Some(match self.verdict {
             VerdictKind::Valid => return None,
             VerdictKind::Unknown if self.untested => finding(FindingKind::NotExercised),
@@ -153,7 +155,7 @@ impl Results {
             }
             _ if self.recovery.missing.is_some() => finding(FindingKind::NotRecovered),
             VerdictKind::Violation => {
-                finding(FindingKind::Invariant).named(facts::invariant_name(&self.why))
+                finding(FindingKind::Invariant).named(invariant_name(&self.why))
             }
         })
     }
@@ -164,13 +166,12 @@ impl Results {
     }
 
     /// Returns the result of each guarantee that was checked.
-    #[doc(hidden)]
     pub fn checked_guarantees(&self) -> impl Iterator<Item = &Row> {
         self.guarantees.iter().filter(|row| !row.is_finding())
     }
 
     /// Adds a finding and recomputes the verdict.
-    pub fn add_finding(&mut self, finding: verdict::Finding) {
+    pub fn add_finding(&mut self, finding: finding::Finding) {
         let mut findings = self.findings();
         findings.add(finding);
         self.set_findings(&findings);
@@ -185,7 +186,6 @@ impl Results {
     }
 
     /// Puts the finding with this `message` before the others of its kind, and so in the headline.
-    #[doc(hidden)]
     pub fn lead_with(&mut self, message: &str) {
         let (first, others): (Vec<_>, Vec<_>) =
             self.findings().into_iter().partition(|finding| finding.message == message);
@@ -231,7 +231,7 @@ impl Results {
     pub fn explained(&self) -> Option<&Row> {
         let mut rows = self.checked_guarantees();
         if let Some(decisive) = self.findings().decisive() {
-            return rows.find(|row| verdict::Finding::of_row(row).as_ref() == Some(decisive));
+            return rows.find(|row| finding::Finding::of_row(row).as_ref() == Some(decisive));
         }
         // Isolation levels are ordered so that the weakest violated one comes first.
         let is_example = |row: &&Row| row.guarantee == LINEARIZABLE || row.transactions.is_some();
@@ -239,27 +239,18 @@ impl Results {
     }
 
     /// Adds a warning that limits what the verdict shows. Reports print it next to the verdict.
-    #[doc(hidden)]
     pub fn add_warning(&mut self, warning: &str) {
         self.figures.push(Note { kind: NoteKind::Warning, text: warning }.to_string());
     }
 
     /// Returns the lines of [`figures`](Self::figures) with their kinds.
-    #[doc(hidden)]
     pub fn notes(&self) -> impl Iterator<Item = Note<'_>> {
         self.figures.iter().map(|line| Note::read(line))
     }
 
     /// Returns the [warnings about the verdict](Self::add_warning).
-    #[doc(hidden)]
     pub fn verdict_warnings(&self) -> impl Iterator<Item = &str> {
         self.notes().filter(|note| note.kind == NoteKind::Warning).map(|note| note.text)
-    }
-
-    /// Returns the lines of [`figures`](Self::figures) that are not warnings.
-    #[doc(hidden)]
-    pub fn measurements(&self) -> impl Iterator<Item = &String> {
-        self.figures.iter().filter(|figure| Note::read(figure).kind != NoteKind::Warning)
     }
 
     /// Returns the file name of the run's history.
@@ -269,7 +260,6 @@ impl Results {
     }
 
     /// Makes reports explain the violation of `guarantee`, which a claimed guarantee implies.
-    #[doc(hidden)]
     pub fn focus_on(&mut self, guarantee: &str) {
         let is_wanted = |row: &Row| row.guarantee == guarantee && row.verdict == Status::Violated;
         if let Some(index) = self.guarantees.iter().position(is_wanted) {
@@ -322,10 +312,9 @@ impl Results {
 mod rows {
     use std::borrow::Cow;
 
-    use rashomon_checker::verdict::Findings;
+    use rashomon_checker::internal::verdict::finding::Findings;
+    use rashomon_checker::internal::verdict::guarantees::Row;
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
-
-    use crate::guarantees::Row;
 
     #[derive(Serialize, Deserialize)]
     #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -347,168 +336,5 @@ mod rows {
         let mut rows = guarantees.into_iter().map(Cow::into_owned).collect();
         findings.attach_to(&mut rows);
         Ok(rows)
-    }
-}
-
-/// Information about a run that is not in its history. A cluster may save it in the run directory
-/// when it stops.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[doc(hidden)]
-pub struct Remarks {
-    /// Warnings from the system's documentation, one per line.
-    #[serde(default)]
-    pub warnings: Vec<String>,
-    /// Measurements, one per line.
-    #[serde(default)]
-    pub figures: Vec<String>,
-    /// A violation that is independent of client results, such as a protocol error or an unprovoked
-    /// crash.
-    #[serde(default)]
-    pub broken: Option<String>,
-}
-
-impl Remarks {
-    /// Creates remarks that consist of [warnings about the verdict](Results::add_warning).
-    #[doc(hidden)]
-    pub fn of_warnings(warnings: impl IntoIterator<Item = String>) -> Self {
-        let line = |text: String| Note { kind: NoteKind::Warning, text: &text }.to_string();
-        Remarks { figures: warnings.into_iter().map(line).collect(), ..Remarks::default() }
-    }
-
-    /// Adds these remarks to those that are already saved in `directory`.
-    ///
-    /// # Errors
-    /// Fails if the file cannot be written.
-    #[doc(hidden)]
-    pub fn add_to(mut self, directory: &RunDir) -> io::Result<()> {
-        let saved = crate::judge::remarks(directory).unwrap_or_default();
-        self.figures.iter_mut().for_each(|it| *it = crate::system::redaction::redact(it));
-        // Several nodes may add the same note.
-        self.figures.retain(|figure| !saved.figures.contains(figure));
-        self.warnings.extend(saved.warnings);
-        self.figures.extend(saved.figures);
-        self.broken = self.broken.or(saved.broken);
-        fs::write(directory.remarks(), serde_json::to_vec(&self)?)
-    }
-}
-
-/// A message between two nodes.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[doc(hidden)]
-pub struct MessageLine {
-    /// Time at which the message arrived or was blocked, in nanoseconds since the start of the run.
-    pub time_ns: u64,
-    /// The sender.
-    pub from: String,
-    /// The receiver.
-    pub to: String,
-    /// Whether the message was delivered.
-    pub fate: DeliveryStatus,
-    /// The message's contents. If there are several lines, the first is a short label.
-    pub text: String,
-}
-
-/// The delivery status of a message.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[serde(rename_all = "lowercase")]
-#[doc(hidden)]
-pub enum DeliveryStatus {
-    /// The message was delivered.
-    Arrived,
-    /// The network dropped the message.
-    Lost,
-    /// A partition blocked the message.
-    Cut,
-    /// The message is delayed until its link is restored.
-    Held,
-}
-
-/// The conditions that a run actually exercised.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct Coverage {
-    /// Every fault, and whether it took effect. An entry of the kind `sequence` is not a fault: it
-    /// records that the workload ended before the schedule's sequence did.
-    pub faults: Vec<FaultSpan>,
-    /// All observed leader changes. Changes after the time limit are leadership transfers that the
-    /// harness made for the final reads.
-    pub leaders: Vec<LeaderChange>,
-    /// Periodic samples of the processes' memory use. Empty for simulated runs.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub memory: Vec<MemoryUse>,
-    /// Number of operations that overlapped an active fault.
-    pub overlapping: usize,
-    /// Number of reads that succeeded.
-    pub successful_reads: usize,
-}
-
-/// Outcome counts and latency for one operation type.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct FunctionSummary {
-    /// The operation's function name, such as `read`.
-    pub f: String,
-    /// Number of operations that succeeded.
-    pub ok: usize,
-    /// Number of operations that definitely failed.
-    pub fail: usize,
-    /// Number of indeterminate operations.
-    pub info: usize,
-    /// Latency of the successful operations; `None` if there were none.
-    pub latency: Option<Latency>,
-}
-
-impl FunctionSummary {
-    /// Creates an empty summary for the function `f`.
-    pub fn new(f: &str) -> Self {
-        FunctionSummary { f: f.to_owned(), ok: 0, fail: 0, info: 0, latency: None }
-    }
-}
-
-/// Quantiles of latency, in nanoseconds.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct Latency {
-    /// The median.
-    pub p50_ns: u64,
-    /// The 99th percentile.
-    pub p99_ns: u64,
-    /// The maximum.
-    pub max_ns: u64,
-}
-
-impl Latency {
-    /// Computes the nearest-rank quantiles of `sample`. Returns `None` if it is empty.
-    pub fn of(mut sample: Vec<u64>) -> Option<Self> {
-        sample.sort_unstable();
-        let rank = |percent: usize| sample.get((sample.len() * percent).div_ceil(100).max(1) - 1);
-        Some(Latency { p50_ns: *rank(50)?, p99_ns: *rank(99)?, max_ns: *sample.last()? })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn remarks_from_several_sources_are_all_saved() {
-        let directory = tempfile::tempdir().unwrap();
-        let directory = RunDir::open(directory.path());
-        for warning in ["clients", "disks"] {
-            Remarks::of_warnings([warning.to_owned()]).add_to(&directory).unwrap();
-        }
-        let saved = crate::judge::remarks(&directory).unwrap();
-        assert_eq!(saved.figures, ["warning: disks", "warning: clients"]);
-    }
-
-    #[test]
-    fn latency_quantiles_are_values_from_the_sample() {
-        assert_eq!(Latency::of(vec![]), None);
-        let one = Latency { p50_ns: 7, p99_ns: 7, max_ns: 7 };
-        assert_eq!(Latency::of(vec![7]), Some(one));
-        let hundred = Latency::of((1..=100).rev().collect());
-        assert_eq!(hundred, Some(Latency { p50_ns: 50, p99_ns: 99, max_ns: 100 }));
     }
 }
