@@ -23,7 +23,11 @@ pub fn all() -> Vec<(&'static str, Value)> {
     let schemas = [
         ("store", "store file", remove_null_types(store)),
         ("campaign", "campaign file", campaign_schema()),
-        ("scenario", "scenario file", remove_null_types(scenario_schema())),
+        (
+            "scenario",
+            "scenario file",
+            remove_null_types(draft7_generator().into_root_schema_for::<Scenario>()),
+        ),
         (
             "plan",
             "plan.toml",
@@ -78,22 +82,6 @@ fn remove_null_types(mut schema: Schema) -> Schema {
         }
     };
     RecursiveTransform(remove_null).transform(&mut schema);
-    schema
-}
-
-/// Returns the schema of a scenario file, with the keys of earlier releases that are still read.
-fn scenario_schema() -> Schema {
-    let mut schema = draft7_generator().into_root_schema_for::<Scenario>();
-    let properties = schema.get_mut("properties").expect("a scenario has fields");
-    for (old, new) in [("climate", "environment"), ("contract", "guarantees")] {
-        properties[old] = properties[new].clone();
-        properties[old]["description"] = format!("The former name of `{new}`.").into();
-    }
-    properties["reads"] = json!({
-        "description": "The former way to set Raft's read mode. Write `store = \"raft:reads=MODE\"`.",
-        "type": "string",
-    });
-    properties["luck"] = json!({ "description": "A key of earlier releases, which is ignored." });
     schema
 }
 

@@ -161,7 +161,7 @@ pub(crate) fn audit(seed: u64, bug: Option<Bug>) -> Result<Audit, AnyError> {
     };
     let mut scenario = Scenario::generate(seed, &settings);
     // Disable bit rot, because corrupting an account on disk would destroy tokens permanently.
-    scenario.climate.every.set(RandomFault::BitRot, None);
+    scenario.environment.every.set(RandomFault::BitRot, None);
     let snapshots = Some(Snapshots { every: Duration::from_millis(400), bug });
     let options = RecordOptions { snapshots, ..RecordOptions::NOTHING };
     let recorded = TokenSubject { fault_free }.simulate(&scenario, options)?;

@@ -17,6 +17,7 @@ pub mod judge {
 }
 pub mod live_run { pub use crate::live_run::*; }
 pub mod logs { pub use crate::logs::*; }
+pub mod migrate { pub use crate::migrate::*; }
 pub mod operation {
     pub mod functions { pub use crate::operation::functions::*; }
     pub mod transaction { pub use crate::operation::transaction::*; }

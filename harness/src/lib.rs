@@ -35,6 +35,7 @@ pub mod judge;
 mod layers;
 mod live_run;
 mod logs;
+mod migrate;
 pub mod operation;
 pub mod plan;
 pub mod results;

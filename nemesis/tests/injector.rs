@@ -402,7 +402,8 @@ async fn fault_commands_are_sent_to_nodes_and_resent_after_a_restart() {
     {
         assert_eq!(apply(&mut injector, fault).await.ailing, [Node(1)], "{fault}");
     }
-    let all = ["started", "leap 3000000000", "leap 2000000000", "rate 150", "stall 20000000"];
+    let all =
+        ["started", "clock-jump 3000000000", "clock-jump 2000000000", "rate 150", "stall 20000000"];
     until("all commands", || commands(1) == all).await;
     apply(&mut injector, "kill n1").await;
     assert!(
@@ -410,7 +411,7 @@ async fn fault_commands_are_sent_to_nodes_and_resent_after_a_restart() {
         "the node is down"
     );
     apply(&mut injector, "restart").await;
-    let again = ["started", "leap 5000000000", "rate 150", "stall 20000000"];
+    let again = ["started", "clock-jump 5000000000", "rate 150", "stall 20000000"];
     until("the reapplied faults", || commands(1).get(5..).is_some_and(|rest| rest == again)).await;
     let (outcome, errors) = injector.heal_all().await;
     assert!(errors.is_empty() && outcome.cured.len() == 2, "{outcome} {errors:?}");
@@ -463,9 +464,9 @@ async fn a_node_that_exits_after_its_disk_is_healed_is_restarted_too() {
 async fn power_loss_sends_the_command_and_stops_the_node() {
     let directory = TempDir::new().expect("create a temporary directory");
     let links = Links::open(Node::first(2)).await.expect("links");
-    // n1 exits on the `unplug` command, and n2 ignores it.
+    // n1 exits on the `power-loss` command, and n2 ignores it.
     let script = "echo started; while read line; do echo \"$line\"; \
-                  case \"$line\" in unplug*) exit 4;; esac; done";
+                  case \"$line\" in power-loss*) exit 4;; esac; done";
     let processes = [start(&directory, Node(1), script), start(&directory, Node(2), IGNORES_EOF)];
     let mut injector = Injector::new(links, processes);
     until("start", || Node::first(2).all(|node| starts(directory.path(), node) == 1)).await;
@@ -473,7 +474,7 @@ async fn power_loss_sends_the_command_and_stops_the_node() {
     let outcome = apply(&mut injector, "power-loss n1, n2").await;
     assert_eq!(outcome.ended, [Node(1), Node(2)]);
     let log = std::fs::read_to_string(directory.path().join("n1.log")).expect("a log");
-    assert!(log.lines().any(|line| line.starts_with("unplug ")), "{log}");
+    assert!(log.lines().any(|line| line.starts_with("power-loss ")), "{log}");
     assert_eq!(injector.cluster(None).down, [Node(1), Node(2)].into());
     assert_eq!(apply(&mut injector, "restart").await.restarted, [Node(1), Node(2)]);
     assert!(injector.stop(Duration::from_millis(100)).await.is_empty());
@@ -514,8 +515,9 @@ async fn file_faults_affect_only_stopped_nodes() {
 async fn every_action_and_its_healing_has_a_description() {
     let directory = TempDir::new().expect("create a temporary directory");
     let links = Links::open(Node::first(2)).await.expect("links");
-    // The script exits on the `unplug` command, like a built-in node.
-    let script = "echo started; while read line; do case \"$line\" in unplug*) exit;; esac; done";
+    // The script exits on the `power-loss` command, like a built-in node.
+    let script =
+        "echo started; while read line; do case \"$line\" in power-loss*) exit;; esac; done";
     let mut injector =
         Injector::new(links, Node::first(2).map(|node| start(&directory, node, script)));
     let data = directory.path().join("n2.data");
@@ -595,7 +597,7 @@ async fn every_action_and_its_healing_has_a_description() {
     for (inject, expected, undo, expected_after) in actions {
         for (fault, expected) in [(inject, expected), (undo, expected_after)] {
             let action: Fault = fault.parse().expect("a fault");
-            names.insert(action.name());
+            names.insert(action.verb());
             // Use explicit nodes as written, without resolving them against the current state.
             let action = match fault.contains(' ') {
                 true => fault.parse().expect("a fault with explicit nodes"),

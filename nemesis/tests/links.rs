@@ -374,7 +374,7 @@ async fn a_half_open_connection_drops_data_silently() {
     let mut net = Net::start(2).await;
     let mut old = net.connect(N1, N2).await;
     echo(&mut old, b"before").await.expect("an echo");
-    net.links.inject(LinkFault::Strand, &link(N1, N2)).expect("a link");
+    net.links.inject(LinkFault::HalfOpen, &link(N1, N2)).expect("a link");
     old.write_all(b"into the void").await.expect("the sender notices nothing");
     expect_silence(&mut old).await;
     until("the loss", || net.counters(N1, N2).stopped_bytes == 13).await;

@@ -4,14 +4,12 @@
 use std::collections::BTreeMap;
 
 use rashomon_checker::VerdictKind;
-use rashomon_harness::internal::facts::findings::verdict_sentence;
 use rashomon_harness::internal::judge::signature::Signature;
 use rashomon_harness::internal::search::campaign::plan::{Part, Plan};
 use rashomon_harness::internal::search::campaign::summary::{Kind, Summary, runs_of};
 use rashomon_harness::internal::search::triage::record::{Ending, Record};
 use rashomon_harness::internal::text::figures::count;
 use rashomon_harness::results::Results;
-use rashomon_nemesis::internal::language::verbs;
 use serde::{Deserialize, Serialize};
 
 use crate::campaign::{sentence, short};
@@ -80,7 +78,7 @@ impl Entry {
     pub fn of(run: String, at: u64, results: &Results) -> Self {
         let plan = &results.plan;
         let mut faults: Vec<&str> =
-            results.coverage.actual_faults().map(|fault| verbs::current(&fault.kind)).collect();
+            results.coverage.actual_faults().map(|fault| fault.kind.as_str()).collect();
         faults.sort_unstable();
         faults.dedup();
         Entry {
@@ -100,7 +98,7 @@ impl Entry {
             seed: plan.seed,
             operations: results.totals()[0],
             cause: Signature::of(results).map_or(String::new(), |kind| kind.to_string()),
-            why: verdict_sentence(results.verdict, &results.why).to_owned(),
+            why: results.why.clone(),
         }
     }
 

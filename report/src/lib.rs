@@ -37,7 +37,6 @@ use std::io;
 use rashomon_checker::internal::common::text::one_line;
 use rashomon_checker::internal::verdict::counterexample::OperationLine;
 use rashomon_harness::internal::run::final_readers::FINAL_READERS;
-use rashomon_harness::internal::run_files::format1::with_old_names;
 use rashomon_harness::internal::run_files::version::Versioned;
 use rashomon_harness::internal::text::text_file;
 use rashomon_harness::judge::Judged;
@@ -55,7 +54,7 @@ pub struct SaveError(String, #[source] io::Error);
 /// # Errors
 /// Fails if a file cannot be written.
 pub fn save(judged: &Judged, directory: &RunDir) -> Result<(), SaveError> {
-    let json = format!("{:#}", with_old_names(&Versioned::new(&judged.results))).into_bytes();
+    let json = Versioned::new(&judged.results).to_pretty_json();
     let operations = Operations::of_run(&judged.history, &judged.results);
     let page = html::render(&judged.results, &operations.with_messages(directory));
     for (path, contents) in [(directory.results(), json), (directory.report(), page.into())] {

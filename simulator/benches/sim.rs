@@ -114,9 +114,9 @@ fn digest_of_runs(store: &str) -> String {
     let settings = Settings { swarm: true, time_limit: Duration::from_secs(5), ..settings(store) };
     for seed in SEEDS {
         let scenario = Scenario::generate(seed, &settings);
-        let Recorded { events, breach, traffic, hardship, sightings, virtual_ns, .. } =
+        let Recorded { events, breach, traffic, fault_stats, sightings, virtual_ns, .. } =
             Stores.simulate(&scenario, RecordOptions::NOTHING).expect("the store is built in");
-        let all = (events, breach, traffic, hardship, sightings, virtual_ns);
+        let all = (events, breach, traffic, fault_stats, sightings, virtual_ns);
         format!("{all:?}").hash(&mut hasher);
     }
     format!("{:016x}", hasher.finish())

@@ -198,10 +198,10 @@ fn visit_store<V: Visitor>(
         nodes: scenario.nodes,
         bug: scenario.bug.as_deref(),
         changes_members: churn::changes_members(&scenario.schedule),
-        drift_ppm: scenario.climate.drift_ppm,
+        drift_ppm: scenario.environment.drift_ppm,
         // With bit rot, a minority may lose its disks permanently, so the store must use quorums
         // that survive that.
-        loses_disks: scenario.climate.every.interval(RandomFault::BitRot).is_some(),
+        loses_disks: scenario.environment.every.interval(RandomFault::BitRot).is_some(),
         timeout: scenario.operation_timeout,
         bulk: scenario.values.relative_size(),
         small_limits: scenario.small_limits.then(|| scenario.operations.clients().into()),

@@ -12,7 +12,6 @@ use rashomon_harness::internal::plan::request::{
     self, Nemesis, check_schedule, checked_timeout_ms, random_seed,
 };
 use rashomon_harness::internal::plan::store_name::as_given;
-use rashomon_harness::internal::run_files::format1::with_old_names;
 use rashomon_harness::internal::run_files::version::Versioned;
 use rashomon_harness::internal::search::comparison::Comparison;
 use rashomon_harness::internal::search::comparison::measured_run::MeasuredRun;
@@ -275,9 +274,8 @@ fn run_comparison(arguments: &CompareArguments, resolved: &Resolved) -> Result<E
     // With `--json`, the text goes to standard error, which may not be a terminal.
     let look = if arguments.json { plain_look() } else { look() };
     let mut text = format_comparison(&comparison, &look);
-    let saved =
-        text_file::replace(&data, format!("{:#}", with_old_names(&Versioned::new(&comparison))))
-            .and_then(|()| text_file::replace(&page, render(&comparison, place)));
+    let saved = text_file::replace(&data, Versioned::new(&comparison).to_pretty_json())
+        .and_then(|()| text_file::replace(&page, render(&comparison, place)));
     match saved {
         Ok(()) if look.detail == Detail::Quiet => {}
         Ok(()) => text += look.labelled_command("report", &page.display().to_string()),

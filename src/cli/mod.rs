@@ -46,7 +46,6 @@ use clap::{Arg, ArgMatches, CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
 use rashomon_campaign::internal::output::OutputKind;
 use rashomon_checker::internal::common::text::one_line;
-use rashomon_harness::internal::run_files::format1;
 use rashomon_harness::internal::run_files::redaction::{redact_json, redact_output};
 use rashomon_harness::internal::run_files::version::{self, Versioned};
 use rashomon_harness::internal::search::campaign::plan::{Shard, ShardError};
@@ -298,16 +297,6 @@ fn parse_arguments(words: impl Iterator<Item = OsString>) -> Result<Arguments, c
     if let Some(arguments) = parse_check(&words) {
         return Ok(arguments);
     }
-    // `test --version PATH` is an old spelling of `--binary PATH`. If `--version` has no value,
-    // treat it as `-V`, which prints the version.
-    let has_command = words.iter().any(|word| word == "--");
-    if let [_, test, .., last] = &mut words[..]
-        && !has_command
-        && test == "test"
-        && last == "--version"
-    {
-        *last = "-V".into();
-    }
     let is_short = words.iter().any(|word| word == "-h");
     let mut parser = help::for_terminal(definition(), is_short);
     let invalid =
@@ -391,10 +380,9 @@ fn print_json(data: &impl Serialize) {
     write_stdout(&(redact_json(&text) + "\n"));
 }
 
-/// Like [`print_json`], for the results of runs and checks. Adds Rashomon's version, and adds the
-/// first release's field names for compatibility.
+/// Like [`print_json`], for the results of runs and checks. Adds Rashomon's version.
 fn print_results(results: &impl Serialize) {
-    print_json(&format1::with_old_names(&Versioned::new(results)));
+    print_json(&Versioned::new(results));
 }
 
 /// Prints `error`, its causes and an optional `hint` to standard error.

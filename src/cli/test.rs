@@ -1,14 +1,12 @@
 //! `rashomon test`: executes one run against a store and prints the verdict.
 
-use clap::{ArgAction, Args};
+use clap::Args;
 use rashomon_campaign::internal::runner::Failure;
-use rashomon_checker::verdict::Guarantees;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_simulator::internal::scenario::tuning::Tuning;
 use rashomon_simulator::internal::system::Stores;
 use rashomon_simulator::internal::verdict::check::run_plan;
-use rashomon_stores::internal::raft::read::ReadMode;
 use rashomon_systems::internal::builtin::system::parse_store;
 
 use super::run_options::RunOptions;
@@ -19,7 +17,6 @@ use crate::exit::Exit;
 
 /// Run a cluster, inject faults, and check the client history
 #[derive(Clone, Debug, Args)]
-#[command(disable_version_flag = true, mut_arg("binary", |option| option.alias("version")))]
 pub(super) struct TestArguments {
     #[command(flatten)]
     options: RunOptions,
@@ -28,8 +25,6 @@ pub(super) struct TestArguments {
     trace_nodes: bool,
     #[command(flatten)]
     output: LiveRunOptions,
-    #[arg(short = 'V', action = ArgAction::Version, hide = true)]
-    version: (),
 }
 
 impl TestArguments {
@@ -38,10 +33,6 @@ impl TestArguments {
         let store = self.options.stores()?.remove(0);
         let mut request = self.options.request(&store)?;
         request.trace_nodes = self.trace_nodes;
-        // For compatibility with earlier releases, the deprecated `--reads local` is checked for
-        // linearizability, although the setting `raft:reads=local` is not.
-        let has_local_reads = self.options.reads == Some(ReadMode::Local);
-        request.expect = request.expect.or(has_local_reads.then(Guarantees::linearizable));
         let plan = request.plan(&*store.0)?;
         let mut notes = request.notes(&*store.0, &plan);
         if parse_store(&plan.store).is_ok() {

@@ -36,7 +36,7 @@ pub(super) struct ZooArguments {
     #[arg(long, default_value_t = 200, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     control_seeds: u64,
     /// Duration of each run's workload, in virtual time
-    #[arg(long, alias = "run", value_name = "TIME", default_value = "10s", value_parser = parse_duration)]
+    #[arg(long, value_name = "TIME", default_value = "10s", value_parser = parse_duration)]
     run_duration: Duration,
     /// Print the results as JSON on standard output
     #[arg(long)]

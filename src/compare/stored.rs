@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use rashomon_checker::VerdictKind;
 use rashomon_checker::internal::history::read::{ReadOptions, load_file};
 use rashomon_checker::verdict::Guarantees;
+use rashomon_harness::internal::migrate;
 use rashomon_harness::internal::run::probe::log::ProbeLog;
 use rashomon_harness::internal::search::comparison::Comparison;
 use rashomon_harness::internal::search::comparison::measured_run::MeasuredRun;
@@ -28,7 +29,7 @@ use super::{DATA_FILE, FurtherRuns, simulate_all};
 
 type Failure = Box<dyn std::error::Error>;
 
-/// The fields of `comparison.json` that every release has written, and that identify its runs.
+/// The fields of `comparison.json` that identify its runs.
 #[derive(Deserialize)]
 pub(crate) struct StoredComparison {
     manner: Mode,
@@ -37,6 +38,9 @@ pub(crate) struct StoredComparison {
     /// The command that repeats the comparison.
     pub(crate) reproduce: String,
     standings: Vec<StoredSummary>,
+    /// Whether the seed chose the stores' settings.
+    #[serde(default)]
+    pub(crate) has_random_settings: bool,
 }
 
 #[derive(Deserialize)]
@@ -49,7 +53,6 @@ struct StoredSummary {
     runs: Vec<StoredRun>,
     #[serde(default)]
     contention_runs: Vec<StoredRun>,
-    by_run: Option<IgnoredAny>,
     visibility: Option<IgnoredAny>,
 }
 
@@ -65,7 +68,8 @@ impl StoredComparison {
         let path = place.join(DATA_FILE);
         let failed = |why: &dyn std::fmt::Display| format!("cannot read {}: {why}", path.display());
         let json = fs::read(&path).map_err(|error| failed(&error))?;
-        let stored: Self = serde_json::from_slice(&json).map_err(|error| failed(&error))?;
+        let stored = migrate::from_json(&json, migrate::comparison::upgrade);
+        let mut stored: Self = stored.map_err(|error| failed(&error))?;
         let plan = &stored.plan;
         let is_possible = (1.0..=3_600.0).contains(&plan.time_limit_s)
             && (0.01..=100_000.0).contains(&plan.rate)
@@ -75,6 +79,7 @@ impl StoredComparison {
         if !is_possible {
             return Err(failed(&"no `rashomon compare` command has this plan").into());
         }
+        migrate::comparison::upgrade_digest(&mut stored.digest, &|spell| plan.digest_with(spell));
         Ok(stored)
     }
 
@@ -88,11 +93,6 @@ impl StoredComparison {
     pub(crate) fn verdict(&self) -> VerdictKind {
         let verdicts = self.standings.iter().map(|store| store.verdict);
         verdicts.fold(VerdictKind::Valid, VerdictKind::worst)
-    }
-
-    /// Returns whether the seed chose the stores' settings, as in the releases that wrote no `by_run`.
-    pub(crate) fn has_random_settings(&self) -> bool {
-        self.manner == Mode::Sim && self.standings[0].by_run.is_none()
     }
 
     /// Computes the comparison again. Fails if a run is missing and cannot be simulated.
@@ -116,7 +116,7 @@ impl StoredComparison {
 
     fn simulate(&self, place: &Path) -> Result<Vec<StoreSummary>, Failure> {
         if self.plan.digest() != self.digest {
-            return Err("some runs are not stored, and this release would simulate others".into());
+            return Err("some runs are not stored, and this build would simulate others".into());
         }
         let mut candidates = Vec::new();
         for store in &self.standings {
@@ -128,7 +128,7 @@ impl StoredComparison {
             contention: self.standings.iter().any(|store| !store.contention_runs.is_empty()),
             probe: self.standings.iter().any(|store| store.visibility.is_some()),
         };
-        let tuning = if self.has_random_settings() { Tuning::Unmarked } else { Tuning::Default };
+        let tuning = if self.has_random_settings { Tuning::Unmarked } else { Tuning::Default };
         let simulated = simulate_all(&self.plan, &candidates, None, further, tuning);
         let (mut summaries, _) = simulated.map_err(|error| error.to_string())?;
         for (summary, stored) in summaries.iter_mut().zip(&self.standings) {
@@ -184,7 +184,7 @@ impl StoredRun {
         let directory = RunDir::open(self.directory_in(place).ok_or_else(missing)?);
         let mut results = Results::read(&directory)?.ok_or_else(missing)?;
         directory.path().clone_into(&mut results.run);
-        // The first release kept the operations of a simulated run only in its scenario.
+        // The operations of a simulated run may be only in its scenario.
         let scenario = directory.path().join("scenario.toml");
         if results.plan.operations.is_none() && scenario.is_file() {
             results.plan.operations = Some(ScenarioFile::read(&scenario)?.scenario.operations);

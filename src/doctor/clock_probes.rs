@@ -9,7 +9,7 @@ use super::process_probes::start_idle_process;
 use super::{Area, ProbeReport, ProbeResult, fail};
 
 pub(super) async fn run_probes(journal: &CleanupJournal) -> Vec<ProbeReport> {
-    vec![ProbeReport::of(Area::Clocks, "leap, drift", probe_clock_jump(journal).await)]
+    vec![ProbeReport::of(Area::Clocks, "clock-jump, clock-drift", probe_clock_jump(journal).await)]
 }
 
 async fn probe_clock_jump(journal: &CleanupJournal) -> ProbeResult {

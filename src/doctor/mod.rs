@@ -78,8 +78,7 @@ impl Area {
 pub(crate) struct ProbeReport {
     /// The group that the faults belong to.
     pub area: Area,
-    /// Names of the faults. Verbs have their [original spelling](rashomon_nemesis::internal::language::verbs), because
-    /// programs read this field.
+    /// The verbs of the faults.
     pub faults: String,
     /// Whether the faults work.
     pub can: bool,

@@ -188,7 +188,7 @@ const PROBES: [(&str, &str, &str, FaultObserver); 7] = [
         "random numbers in nftables (NFT_NUMGEN)",
         observe_packet_loss,
     ),
-    ("strand", "half-open n1 -> n2", "INET_DIAG_DESTROY", observe_half_open),
+    ("half-open", "half-open n1 -> n2", "INET_DIAG_DESTROY", observe_half_open),
     ("slow", "slow n1 -> n2 by 40ms", "NFT_COMPAT and NETFILTER_XT_TARGET_NFQUEUE", observe_delay),
     ("hold", "hold n1 -> n2", "NFT_COMPAT and NETFILTER_XT_TARGET_NFQUEUE", observe_hold),
     ("limit", "limit n1 -> n2 to 200kB/s", "NET_SCH_HTB and NET_CLS_U32", observe_bandwidth_limit),

@@ -11,19 +11,19 @@ use rashomon_nemesis::internal::os::process::{Launch, NodeProcess};
 use super::{Area, Failure, ProbeReport, ProbeResult};
 
 pub(super) async fn run_probes(journal: &CleanupJournal) -> Vec<ProbeReport> {
-    let links = "cut, hold, slow, lose, limit, reset, strand";
+    let links = "cut, hold, slow, lose, limit, reset, half-open";
     let built_in = "always available: the built-in nodes implement these faults".to_owned();
     vec![
         ProbeReport::of(Area::Links, links, probe_proxies().await),
         ProbeReport::of(
             Area::Processes,
-            "kill, stop, pause, throttle",
+            "kill, stop, pause, slow-cpu",
             probe_signals(journal).await,
         ),
         ProbeReport::of(Area::Processes, "squeeze", probe_memory_limit(journal).await),
         ProbeReport::of(
             Area::Nodes,
-            "leap, drift, strobe, stall, fill, balk, unplug",
+            "clock-jump, clock-drift, clock-strobe, stall, full-disk, fsync-failure, power-loss",
             Ok(built_in),
         ),
     ]

@@ -1,5 +1,6 @@
 //! The option `--schedule`.
 
+use rashomon_harness::internal::migrate::verbs;
 use rashomon_harness::internal::plan::roles::{expand_roles, names_roles};
 use rashomon_harness::internal::text::text_file;
 use rashomon_harness::system::{System, Unsuitable};
@@ -31,7 +32,8 @@ impl ScheduleArgument {
     fn check(&self, parsed: Result<Schedule, ParseError>) -> Result<Schedule, String> {
         let ScheduleArgument { steps, argument } = self;
         let file = if steps == argument { String::new() } else { format!("{argument}: ") };
-        let schedule = parsed.map_err(|error| format!("{file}{error}"))?;
+        let hint = || verbs::hint(steps).map_or(String::new(), |hint| format!("; {hint}"));
+        let schedule = parsed.map_err(|error| format!("{file}{error}{}", hint()))?;
         match schedule.random_arguments() {
             Some(arguments) => Err(format!("{file}for random faults, use {arguments} instead")),
             None => Ok(schedule),
@@ -54,7 +56,8 @@ fn read_schedule_text(text: &str) -> Result<String, String> {
     if words.iter().any(|word| text.trim_start().starts_with(word)) {
         return Ok(text.to_owned());
     }
-    text_file::read(text.as_ref()).map_err(|error| {
+    let steps = text_file::read(text.as_ref()).map_err(|error| {
         format!("cannot read the file {text}: {error}; an inline schedule begins with `at` or `then`, as in `at 2s heal`")
-    })
+    })?;
+    Ok(verbs::upgrade_schedule(&steps))
 }

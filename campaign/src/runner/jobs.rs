@@ -106,8 +106,8 @@ pub const NO_FAULTS: &str = "none";
 /// The name of a job's faults if it has a schedule.
 pub const SCHEDULE: &str = "schedule";
 
-/// Returns whether `directory` holds a simulated campaign with the faults `all`, which earlier releases
-/// gave to one without `--nemesis`: instead of `walk`, or in addition to its schedule.
+/// Returns whether `directory` holds a simulated campaign with the faults `all`: instead of `walk`,
+/// or in addition to its schedule. Resuming it without `--nemesis` keeps them.
 pub fn has_all_faults_by_default(directory: &Path, has_schedule: bool) -> bool {
     // An unreadable plan is reported when the campaign is opened.
     let Ok(Campaign { manner: Mode::Sim, parts, .. }) = Loaded::plan_in(directory) else {
@@ -123,7 +123,7 @@ pub fn has_all_faults_by_default(directory: &Path, has_schedule: bool) -> bool {
 /// Returns whether the runs of `request` need real volumes. A power loss is simulated even for
 /// root, but a full disk is not.
 pub fn needs_disks(request: &Request) -> bool {
-    let fills_disk = |step: &Step| matches!(step.fault, Fault::Node(NodeFault::Fill, _));
+    let fills_disk = |step: &Step| matches!(step.fault, Fault::Node(NodeFault::FullDisk, _));
     match &request.nemesis {
         Some(Nemesis::Schedule(schedule)) => schedule.steps().iter().any(fills_disk),
         Some(Nemesis::Kinds(kinds)) => {

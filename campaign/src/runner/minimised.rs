@@ -147,7 +147,7 @@ impl CampaignExecutor<'_> {
     /// Minimises one run within `budget`, and stores the result.
     fn minimise_run(&self, task: &Task<'_>, budget: u64) -> Option<MinimisedRun> {
         let job = task.job;
-        // The logs of earlier releases lack the evidence.
+        // A stored line may lack the evidence.
         let own_work = task.line.evidence.as_ref()?.simulated_work()?;
         let [least, most] =
             [BUDGET_RUNS_MIN, BUDGET_RUNS_MAX].map(|runs| own_work.saturating_mul(runs));

@@ -6,7 +6,7 @@
 //! named processes, such as the nemesis, describe what was done to the cluster and are not
 //! operations.
 //!
-//! A live `kill`, `stop` or `power-loss` is recorded when it begins. Its `bite` event follows when
+//! A live `kill`, `stop` or `power-loss` is recorded when it begins. Its `took-effect` event follows when
 //! its last node has exited.
 
 use std::fmt;

@@ -50,8 +50,6 @@ pub use typed::Failure;
 ///
 /// let write = client.invoke("write 3");
 /// drop(write);                            // indeterminate: it may take effect later, or never
-///
-/// let history = recorder.history();
 /// ```
 pub struct Recorder<Op, Ret> {
     log: Arc<Mutex<OperationLog<Op, Ret>>>,

@@ -73,10 +73,8 @@ pub struct Report {
     /// One row for each guarantee that was checked.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub guarantees: Vec<Row>,
-    /// Counts of attempted and successful operations. `None` only in a report that was stored by an
-    /// older release.
-    #[serde(default)]
-    outcomes: Option<Outcomes>,
+    /// Counts of attempted and successful operations.
+    outcomes: Outcomes,
     /// The duration of each phase.
     pub milliseconds: Milliseconds,
     /// The check's memory use.
@@ -166,7 +164,7 @@ impl Report {
             witness: None,
             orders: Vec::new(),
             guarantees: Vec::new(),
-            outcomes: Some(Outcomes::default()),
+            outcomes: Outcomes::default(),
             milliseconds: Milliseconds::default(),
             memory: Memory::default(),
             warnings: Vec::new(),
@@ -212,8 +210,8 @@ impl Report {
     }
 
     /// Returns the counts of operation outcomes, excluding the final reads.
-    pub fn outcomes(&self) -> Option<&Outcomes> {
-        self.outcomes.as_ref()
+    pub fn outcomes(&self) -> &Outcomes {
+        &self.outcomes
     }
 
     /// Returns a violation that no later events can undo.
@@ -230,8 +228,6 @@ impl Report {
     /// Merges in the report for another [shard of the keys](super::spec::Spec::share) of the same
     /// history. Returns `true` if the merged report shows the counterexample of `other`.
     pub fn merge(&mut self, mut other: Report) -> bool {
-        self.upgrade_old_format();
-        other.upgrade_old_format();
         let is_swapped = other.merge_priority() > self.merge_priority();
         if is_swapped {
             mem::swap(self, &mut other);
@@ -258,7 +254,7 @@ impl Report {
         // A witness for one shard does not cover the others.
         self.witness = None;
         guarantees::merge(&mut self.guarantees, other.guarantees);
-        self.outcomes.get_or_insert_default().merge(other.outcomes.unwrap_or_default());
+        self.outcomes.merge(other.outcomes);
         self.findings.extend(other.findings);
         self.update_verdict();
         is_swapped
@@ -288,7 +284,7 @@ impl Report {
 
     /// Adds the history's outcome counts and recorded findings, and computes the verdict.
     pub(super) fn add_outcomes_and_findings(&mut self, outcomes: Outcomes, recorded: Findings) {
-        self.outcomes = Some(outcomes);
+        self.outcomes = outcomes;
         self.findings.extend(recorded);
         self.update_verdict();
     }
@@ -296,7 +292,6 @@ impl Report {
     /// Recomputes the findings that derive from guarantees and outcomes, and then the verdict.
     pub(super) fn update_verdict(&mut self) {
         use FindingKind::{AlwaysFailed, Guarantee, NotExercised, Undecided};
-        self.upgrade_old_format();
         let is_derived = |it: &Finding| match it.kind {
             Guarantee | Undecided => {
                 self.guarantees.iter().any(|row| it.name.as_deref() == Some(&row.guarantee))
@@ -309,7 +304,7 @@ impl Report {
             guarantees::mark_final_state_undecided(&mut self.guarantees);
         }
         findings.extend(Findings::of_rows(&self.guarantees));
-        let outcomes = self.outcomes.get_or_insert_default();
+        let outcomes = &self.outcomes;
         findings.extend(outcomes.always_failed());
         let unexercised = match self.operations {
             _ if self.model == SELF_CHECKED => None,
@@ -339,24 +334,5 @@ impl Report {
         self.verified =
             self.guarantees.iter().map(|row| (row.guarantee.to_string(), is_proved(row))).collect();
         self.certified = is_certified.then_some(true);
-    }
-
-    /// Upgrades a report that an older release stored without findings. If the report has no
-    /// results per guarantee, derives the result for linearizability from its verdict.
-    fn upgrade_old_format(&mut self) {
-        if self.outcomes.is_some() {
-            return;
-        }
-        self.outcomes = Some(Outcomes::default());
-        if self.guarantees.is_empty() {
-            let row = |verdict| Row::new(LINEARIZABLE, true, verdict);
-            let why = Some(self.why.clone());
-            self.guarantees.push(match (self.verdict, &self.bound) {
-                (VerdictKind::Violation, _) => Row { why, ..row(Status::Violated) },
-                (_, Some(_)) => Row { why, ..row(Status::Unknown) },
-                _ if self.untested => Row { tested: Some(0), ..row(Status::Held) },
-                _ => Row { tested: Some(self.operations as u64), ..row(Status::Held) },
-            });
-        }
     }
 }

@@ -5,7 +5,6 @@ use std::process::ExitStatus;
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use rashomon_checker::VerdictKind;
 use regex::Regex;
 
 /// The words in the message of a crash which say that a graceful stop was in progress.
@@ -86,27 +85,4 @@ pub(crate) fn stated_time(message: &str) -> Option<Duration> {
 /// Returns whether `line`, of a finding's details, is meant to be pasted into a file or a command.
 pub fn is_declaration(line: &str) -> bool {
     line.starts_with("expected_exits = ") || line.starts_with("--unavailable '")
-}
-
-/// Returns the name of the violated invariant from the explanation of a verdict in format 1 or 2,
-/// which have no findings.
-pub(crate) fn invariant_name(why: &str) -> &str {
-    why.split_once(':').map_or("unnamed", |(name, _)| name)
-}
-
-/// Returns the part of a stored anomaly's `title` that all releases share. They have written `no lost
-/// writes broken`, `no lost writes violated` and `lost writes`.
-pub(crate) fn anomaly_name(title: &str) -> &str {
-    let guarantee = title.strip_suffix(" broken").or(title.strip_suffix(" violated"));
-    guarantee.map_or(title, |name| name.strip_prefix("no ").unwrap_or(name))
-}
-
-/// Returns the verdict's explanation `why`, without any final remark about an anomaly that the
-/// store allows. Only results stored by earlier releases contain that remark.
-pub fn verdict_sentence(verdict: VerdictKind, why: &str) -> &str {
-    let with_guarantee = why.split_once(", as expected of this store: ").map(|(start, _)| start);
-    match with_guarantee.and_then(|start| start.rsplit_once("; not ")) {
-        Some((held, _)) if verdict == VerdictKind::Valid => held,
-        _ => why,
-    }
 }

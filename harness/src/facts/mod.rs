@@ -1,4 +1,4 @@
-//! The facts that stored runs and released types hold only as text.
+//! The facts that results hold only as text.
 //!
 //! [`Results::figures`](crate::results::Results::figures), a finding's message, a fault's observed
 //! effect and an operation's error are strings. Each fact that they carry has a type here, which

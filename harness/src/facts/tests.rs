@@ -2,14 +2,11 @@ use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 use std::time::Duration;
 
-use rashomon_checker::VerdictKind;
 use rashomon_nemesis::Node;
 
 use super::*;
 use crate::facts::faults::{Observed, describe_stack, describe_steps_left};
-use crate::facts::findings::{
-    ProcessExit, at_time, is_during_stop, mark_during_stop, stated_time, verdict_sentence,
-};
+use crate::facts::findings::{ProcessExit, at_time, is_during_stop, mark_during_stop, stated_time};
 use crate::facts::notes::{Note, NoteKind, Warning, WarningKind};
 use crate::facts::recovery::{MissingData, UnsettledKind};
 
@@ -49,7 +46,7 @@ fn every_fact_is_read_back_from_any_sentence_around_it() {
 }
 
 #[test]
-fn the_words_of_released_runs_are_recognised() {
+fn the_words_of_stored_runs_are_recognised() {
     for (text, kind) in [
         ("most operations failed, so this run tested little: 1 of 9", WarningKind::Unavailable),
         (
@@ -73,13 +70,4 @@ fn the_words_of_released_runs_are_recognised() {
     assert_eq!(UnsettledKind::read("n2 does not answer"), UnsettledKind::Other);
     assert!(is_mismatch("mismatch: the value was 3") && is_mismatch("another value"));
     assert!(!is_mismatch("no leader"));
-}
-
-#[test]
-fn allowed_anomaly_is_stripped_from_a_stored_valid_verdict() {
-    let held = "5 operations keep every guarantee: sequential";
-    let stored = format!("{held}; not linearizable, as expected of this store: a; not b");
-    assert_eq!(verdict_sentence(VerdictKind::Valid, &stored), held);
-    assert_eq!(verdict_sentence(VerdictKind::Valid, held), held);
-    assert_eq!(verdict_sentence(VerdictKind::Violation, &stored), stored);
 }

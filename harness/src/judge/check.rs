@@ -11,7 +11,6 @@ use rashomon_checker::internal::history::read::{ReadOptions, load_file};
 use rashomon_checker::internal::verdict::error::EvaluationError;
 use rashomon_checker::internal::verdict::finding::{Finding, FindingKind, Findings};
 use rashomon_checker::internal::verdict::guarantees::has_provisional_violation;
-use rashomon_checker::internal::verdict::outcomes::Outcomes;
 use rashomon_checker::internal::verdict::spec::Extra;
 use rashomon_checker::verdict::{Guarantees, Limit, ModelProgram, Report};
 use rashomon_checker::{History, Options, Spec, VerdictKind};
@@ -225,8 +224,7 @@ fn check_history(
         let reads = figures.1.iter().filter(|it| custom.reads.contains(&it.f));
         figures.0.successful_reads = reads.map(|it| it.ok).sum();
     }
-    let none = Outcomes::default();
-    let outcomes = report.outcomes().unwrap_or(&none);
+    let outcomes = report.outcomes();
     // A crash in the background does not show that the requested faults were tested.
     let mut requested = figures.0.faults.clone();
     requested.retain(|fault| !fault.is_background_crash());

@@ -6,7 +6,6 @@
 use std::collections::BTreeSet;
 
 use rashomon_checker::History;
-use rashomon_nemesis::internal::language::verbs;
 
 use super::outage::majority_was_down;
 use crate::results::Results;
@@ -57,7 +56,7 @@ pub(crate) fn of_step(text: &str) -> Option<String> {
     } else if action.starts_with("then ") {
         words.next();
     }
-    match verbs::current(words.next()?) {
+    match words.next()? {
         verb @ ("admin" | "inject") => Some(format!("{verb} {}", words.next()?)),
         verb => of_verb(verb),
     }
@@ -105,7 +104,6 @@ pub(crate) fn contains(kinds: &Kinds, name: &str) -> bool {
     if name == ANY {
         return kinds.iter().any(|kind| ![FAILOVER, MAJORITY_DOWN].contains(&kind.as_str()));
     }
-    let name = verbs::current(name);
     let members = FAMILIES.iter().filter(|(family, _)| *family == name).flat_map(|it| it.1);
     members.chain([&name]).any(|kind| kinds.contains(*kind))
 }
@@ -129,7 +127,7 @@ pub(crate) fn destroys_data(kind: &str) -> bool {
 /// Returns whether `name` is a kind, a family or an event.
 pub(crate) fn is_name(name: &str) -> bool {
     let is_named = |verb| name.strip_prefix(verb).is_some_and(|it: &str| !it.is_empty());
-    is_named("admin ") || is_named("inject ") || names().contains(verbs::current(name))
+    is_named("admin ") || is_named("inject ") || names().contains(name)
 }
 
 /// Returns every kind of fault that a schedule can inject, except admin actions, custom faults and

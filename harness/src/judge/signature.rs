@@ -33,7 +33,7 @@ impl Signature {
                 Signature { guarantee: row.guarantee.to_string(), cause: results.cause_of(row) }
             }
             (Some(finding), _) => Signature::of_finding(finding),
-            (None, _) => Signature::of_finding(&results.unlisted_finding()?),
+            (None, _) => return None,
         })
     }
 

@@ -176,7 +176,7 @@ impl Violation {
         };
         let rows = rows().filter(|row| row.given || is_implied(row));
         let mut all: Vec<Self> = rows.map(|row| Self::of_row(row, results)).collect();
-        for finding in results.findings().into_iter().chain(results.unlisted_finding()) {
+        for finding in results.findings() {
             let has_row = finding.kind == FindingKind::Guarantee
                 && all.iter().any(|it| finding.name.as_ref() == Some(&it.signature.guarantee));
             if finding.kind.verdict() == VerdictKind::Violation && !has_row {

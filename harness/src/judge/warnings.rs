@@ -6,7 +6,6 @@ use std::collections::BTreeSet;
 use rashomon_checker::History;
 use rashomon_checker::internal::history::operation::Outcome;
 use rashomon_nemesis::internal::language::directive::Directive;
-use rashomon_nemesis::internal::language::verbs;
 use rashomon_nemesis::{FaultKind, FileFault, Schedule};
 
 use crate::facts::notes::WarningKind::{
@@ -160,7 +159,7 @@ pub(super) fn unfinished_sequence(results: &Results) -> Option<String> {
     let note = results.coverage.faults.iter().find(|it| !it.is_fault())?;
     let schedule = results.plan.faults.explicit_schedule();
     let names = schedule.map_or(&[][..], Schedule::node_names);
-    let next = Schedule::name_nodes(&verbs::to_current(&note.asked), names);
+    let next = Schedule::name_nodes(&note.asked, names);
     Some(format!("{}, starting with `{next}`; {UnfinishedSequence}", note.sentence))
 }
 

@@ -217,24 +217,27 @@ impl Capabilities {
                 "has no network links with one node"
             }
             (_, Hosting::Processes) => return None,
-            (Fault::Node(NodeFault::Stall(_) | NodeFault::Balk | NodeFault::Strobe(_), _), _) => {
-                "does not support this fault, which only the built-in stores have"
-            }
-            (Fault::Node(NodeFault::Fill, _), Hosting::Sandbox) if !machine.has_volumes => {
+            (
+                Fault::Node(
+                    NodeFault::Stall(_) | NodeFault::FsyncFailure | NodeFault::ClockStrobe(_),
+                    _,
+                ),
+                _,
+            ) => "does not support this fault, which only the built-in stores have",
+            (Fault::Node(NodeFault::FullDisk, _), Hosting::Sandbox) if !machine.has_volumes => {
                 remedy = Some("try a crash point with `then fail ENOSPC`");
                 "supports this fault only as root, with e2fsprogs and loop devices"
             }
-            (Fault::Shutdown(Shutdown::Unplug, _), Hosting::Sandbox)
+            (Fault::Shutdown(Shutdown::PowerLoss, _), Hosting::Sandbox)
                 if !machine.has_volumes && !machine.can_trace =>
             {
                 "supports this fault only as root with e2fsprogs, or on x86-64 and ARM64"
             }
-            (Fault::Node(NodeFault::Leap(_) | NodeFault::Drift(_), _), Hosting::Sandbox)
-                if !machine.can_change_clocks =>
-            {
-                "supports this fault only on x86-64"
-            }
-            (Fault::Link(LinkFault::Limit(_) | LinkFault::Strand, _), Hosting::Sandbox)
+            (
+                Fault::Node(NodeFault::ClockJump(_) | NodeFault::ClockDrift(_), _),
+                Hosting::Sandbox,
+            ) if !machine.can_change_clocks => "supports this fault only on x86-64",
+            (Fault::Link(LinkFault::Limit(_) | LinkFault::HalfOpen, _), Hosting::Sandbox)
                 if machine.lacks_link_tools =>
             {
                 remedy = Some(INSTALL_LINK_TOOLS);
@@ -298,7 +301,7 @@ impl Capabilities {
             && schedule
                 .steps()
                 .iter()
-                .any(|step| matches!(step.fault, Fault::Shutdown(Shutdown::Unplug, _)));
+                .any(|step| matches!(step.fault, Fault::Shutdown(Shutdown::PowerLoss, _)));
         if schedule.allows_async_io() && simulates_power_loss {
             return Err(Unsuitable(
                 "--schedule: `allow async-io` hides writes from a simulated `power-loss`; remove \

@@ -1,7 +1,7 @@
 //! Reads and writes `plan.toml`, the plan stored in a run directory.
 //!
 //! An unreadable plan is an error, because checking a history without it could give a wrong
-//! verdict. Unknown keys, which may come from another release, only cause a warning.
+//! verdict. Unknown keys, which may come from a later release, only cause a warning.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{Plan, models};
-use crate::run_files::format1;
+use crate::migrate::{self, FormatNumber};
 use crate::run_files::run_dir::RunDir;
 use crate::system::System;
 use crate::workload::name::WorkloadName;
@@ -29,6 +29,9 @@ const RANDOM_FAULT_KEYS: [&str; 5] = ["kinds", "swarm", "seed", "time", "nodes"]
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PlanFile {
+    /// The number of the file's format.
+    #[serde(default)]
+    format_number: FormatNumber,
     /// Time allowed for the store to recover after all faults are healed, in milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     recovery_timeout_ms: Option<u64>,
@@ -76,6 +79,7 @@ impl PlanFile {
         let recovery_timeout_ms =
             recovery_timeout.map(|time| u64::try_from(time.as_millis()).unwrap_or(u64::MAX));
         PlanFile {
+            format_number: FormatNumber,
             recovery_timeout_ms,
             awaits_failovers: false,
             requires_majority: false,
@@ -178,7 +182,10 @@ fn read_plan_toml<T: DeserializeOwned>(path: &Path) -> Result<T, PlanFileError> 
         .map_err(|error| PlanFileError::Io(path.into(), error))?;
     let syntax = |message: String| PlanFileError::Syntax(path.into(), message);
     let mut fields: Value = toml::from_str(&text).map_err(|error| syntax(error.to_string()))?;
-    match format1::upgrade_plan(&mut fields) || move_unknown_fault_keys_to_top_level(&mut fields) {
+    let written = fields.clone();
+    migrate::upgrade(&mut fields, migrate::plan::upgrade);
+    move_unknown_fault_keys_to_top_level(&mut fields);
+    match fields != written {
         true => serde_json::from_value(fields).map_err(|error| syntax(error.to_string())),
         // Errors include a line number only when the original text is parsed.
         false => toml::from_str(&text).map_err(|error| syntax(error.to_string())),
@@ -186,15 +193,13 @@ fn read_plan_toml<T: DeserializeOwned>(path: &Path) -> Result<T, PlanFileError> 
 }
 
 /// Moves unknown keys from the table `faults.drawn` to the top level of `plan`. In that table they
-/// would be a parse error, while at the top level they only cause a warning. Returns `true` if any
-/// key was moved.
-fn move_unknown_fault_keys_to_top_level(plan: &mut Value) -> bool {
-    let Some(Value::Object(faults)) = plan.pointer_mut("/faults/drawn") else { return false };
+/// would be a parse error, while at the top level they only cause a warning.
+fn move_unknown_fault_keys_to_top_level(plan: &mut Value) {
+    let Some(Value::Object(faults)) = plan.pointer_mut("/faults/drawn") else { return };
     let is_known = |(key, _): &(String, Value)| RANDOM_FAULT_KEYS.contains(&key.as_str());
     let (known, unknown): (Vec<_>, Vec<_>) = std::mem::take(faults).into_iter().partition(is_known);
     faults.extend(known);
     for (key, value) in &unknown {
         plan[format!("faults.drawn.{key}")] = value.clone();
     }
-    !unknown.is_empty()
 }

@@ -18,12 +18,11 @@ use serde::{Deserialize, Serialize};
 
 use self::messages::MessageLine;
 use self::statistics::{Coverage, FunctionSummary};
-use crate::facts::findings::invariant_name;
 use crate::facts::notes::{Note, NoteKind};
 use crate::judge::cause::Cause;
+use crate::migrate;
 use crate::plan::Plan;
 use crate::run::recovery::Recovery;
-use crate::run_files::format1;
 use crate::run_files::run_dir::RunDir;
 use crate::text::figures::{count, many};
 
@@ -86,7 +85,7 @@ pub struct Results {
 #[doc(hidden)]
 impl Results {
     /// The current version of the schema.
-    pub const SCHEMA: u32 = 2;
+    pub const SCHEMA: u32 = 3;
 
     /// Returns the command that repeats the run, if only the user's own program or test can do so.
     pub fn own_program_command(&self) -> Option<&str> {
@@ -119,45 +118,12 @@ impl Results {
         results.map(Some).map_err(|error| io::Error::other(named(error)))
     }
 
-    /// Parses a `results.json` of any release. Unknown fields are ignored. Results that have no
-    /// list of findings get the finding that explains their verdict.
+    /// Parses a `results.json`. Unknown fields are ignored.
     ///
     /// # Errors
     /// If `json` does not hold results.
     pub fn from_json(json: &[u8]) -> serde_json::Result<Self> {
-        let mut results: Self = serde_json::from_slice(json).or_else(|error| {
-            let mut fields = serde_json::from_slice(json)?;
-            match format1::upgrade_results(&mut fields) {
-                true => serde_json::from_slice(&serde_json::to_vec(&fields)?),
-                false => Err(error),
-            }
-        })?;
-        if let Some(finding) = results.unlisted_finding() {
-            let findings: Findings = results.findings().into_iter().chain([finding]).collect();
-            findings.attach_to(&mut results.guarantees);
-        }
-        Ok(results)
-    }
-
-    /// Returns the finding behind the verdict, if the results do not list it. The first two
-    /// releases stored only the verdict and its explanation.
-    pub(crate) fn unlisted_finding(&self) -> Option<finding::Finding> {
-        if self.findings().verdict() == self.verdict {
-            return None;
-        }
-        let finding = |kind| finding::Finding::new(kind, &self.why);
-        Some(match self.verdict {
-            VerdictKind::Valid => return None,
-            VerdictKind::Unknown if self.untested => finding(FindingKind::NotExercised),
-            VerdictKind::Unknown => finding(FindingKind::Undecided),
-            _ if self.finding.is_some() && self.guarantees_linearizable() => {
-                finding(FindingKind::Guarantee).named(LINEARIZABLE)
-            }
-            _ if self.recovery.missing.is_some() => finding(FindingKind::NotRecovered),
-            VerdictKind::Violation => {
-                finding(FindingKind::Invariant).named(invariant_name(&self.why))
-            }
-        })
+        migrate::from_json(json, migrate::results::upgrade)
     }
 
     /// Returns every reason why the run is not valid.

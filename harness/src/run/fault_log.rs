@@ -18,7 +18,6 @@ use rashomon_checker::internal::verdict::guarantees::assumptions::UNSTATED_CLOCK
 use rashomon_nemesis::internal::language::action::Resolved;
 use rashomon_nemesis::internal::language::directive::Directive;
 use rashomon_nemesis::internal::language::fault::Fault;
-use rashomon_nemesis::internal::language::verbs;
 use rashomon_nemesis::{Action, Node, Schedule, Shutdown};
 use serde::{Deserialize, Serialize};
 
@@ -26,11 +25,9 @@ use super::crash_points::{ADMIN, CRASH_POINT, CUSTOM, DISK_ERROR};
 use super::entry::Entry;
 use super::node_names::{NodeNames, replace_words};
 use crate::facts::faults::Observed;
+use crate::migrate;
 
 /// A fault, from injection to healing.
-///
-/// `kind`, `asked` and `done` use the fault names of the first release, as the history does (`fill`
-/// for `full-disk`). Convert them with [`verbs::to_current`](rashomon_nemesis::internal::language::verbs::to_current) for display.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct FaultSpan {
@@ -55,6 +52,10 @@ pub struct FaultSpan {
     pub took_effect_ns: Option<u64>,
     /// The observed effect, such as `stopped 118 messages`.
     pub observed: String,
+    /// Whether this is one of the simulator's random faults of a clock, a disk or a CPU. These
+    /// differ from the scheduled faults of the same `kind`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unscheduled: bool,
 }
 
 /// A structured description of a fault. Returned by [`FaultSpan::injected`].
@@ -98,20 +99,27 @@ pub const SEQUENCE: &str = "sequence";
 /// The kind of the record of a simulated node that stopped for lack of memory or of a working disk.
 pub const CRASH: &str = "crash";
 /// The IDs of the crashes that the simulator causes in the background lie above this number. They do
-/// not shift other IDs, so a history without them is that of a release that did not record them.
+/// not shift the IDs of other faults.
 pub const BACKGROUND_IDS: u64 = 1_000_000_000;
 /// The kind of the fault that records a node whose data is damaged.
 pub(crate) const BIT_ROT: &str = "bit-rot";
 
-/// The kinds of fault that are recorded as the kind followed by a node, and not as an [`Action`]:
-/// the simulator's random node faults, and the faults of a [`Directive`].
-const KINDS_WITHOUT_ACTION: [(&str, Impact); 12] = [
-    (CRASH, Impact::Down),
+/// The `f` of the event that records a fault's first observed effect.
+const TOOK_EFFECT: &str = "took-effect";
+
+/// The kinds of [unscheduled](FaultSpan::unscheduled) faults.
+const UNSCHEDULED_KINDS: [(&str, Impact); 5] = [
     ("clock-jump", Impact::Clock),
     ("clock-strobe", Impact::Clock),
     ("slow-cpu", Impact::Slow),
     ("fsync-failure", Impact::Disk),
     ("full-disk", Impact::Disk),
+];
+
+/// The other kinds of fault that are recorded as the kind followed by a node, and not as an
+/// [`Action`]. No schedule has a verb of these names.
+const KINDS_WITHOUT_ACTION: [(&str, Impact); 7] = [
+    (CRASH, Impact::Down),
     (BIT_ROT, Impact::Disk),
     (CRASH_POINT, Impact::Slow),
     (DISK_ERROR, Impact::Disk),
@@ -142,10 +150,10 @@ impl FaultSpan {
         NodeNames::split_legend(&self.done).1
     }
 
-    /// Returns [`done`](Self::done) for display, with the current verbs and the nodes' own names.
+    /// Returns [`done`](Self::done) for display, with the nodes' own names.
     pub fn done_text(&self) -> String {
         let (done, names) = NodeNames::split_legend(&self.done);
-        names.rename_in_text(&verbs::to_current(done))
+        names.rename_in_text(done)
     }
 
     /// Returns the action that was injected, unless the fault is [`Injected::Unscheduled`].
@@ -205,7 +213,7 @@ impl FaultSpan {
 
     /// Returns whether this is a power loss that is known to have discarded no data.
     pub(crate) fn discarded_nothing(&self) -> bool {
-        let is_power_loss = matches!(self.action(), Some(Action::Shutdown(Shutdown::Unplug, _)));
+        let is_power_loss = matches!(self.action(), Some(Action::Shutdown(Shutdown::PowerLoss, _)));
         is_power_loss && Observed::read(&self.observed) == Observed::DiscardedNothing
     }
 
@@ -216,7 +224,8 @@ impl FaultSpan {
     }
 
     fn impact_without_action(&self) -> Option<Impact> {
-        KINDS_WITHOUT_ACTION.iter().find(|(kind, _)| *kind == self.kind).map(|(_, impact)| *impact)
+        let kinds: &[_] = if self.unscheduled { &UNSCHEDULED_KINDS } else { &KINDS_WITHOUT_ACTION };
+        kinds.iter().find(|(kind, _)| *kind == self.kind).map(|(_, impact)| *impact)
     }
 }
 
@@ -284,23 +293,26 @@ pub struct MemoryUse {
 pub(crate) fn injected(id: u64, resolved: &Resolved) -> Entry {
     let value = map_value([
         ("fault", int_value(id)),
-        ("asked", Value::text(verbs::to_original(&resolved.asked.to_string()))),
-        ("done", Value::text(verbs::to_original(&resolved.action.to_string()))),
+        ("asked", Value::text(resolved.asked.to_string())),
+        ("done", Value::text(resolved.action.to_string())),
         ("sentence", Value::text(resolved.sentence())),
     ]);
-    non_client_entry("nemesis", resolved.asked.name(), value)
+    non_client_entry("nemesis", resolved.asked.verb(), value)
 }
 
 /// Returns the history entry for a random node fault that is not part of the schedule.
 pub fn random_fault(id: u64, kind: &'static str, node: impl Display, sentence: &str) -> Entry {
     let what = Value::text(format!("{kind} {node}"));
-    let value = map_value([
+    let mut fields = vec![
         ("fault", int_value(id)),
         ("asked", what.clone()),
         ("done", what),
         ("sentence", Value::text(sentence)),
-    ]);
-    non_client_entry("nemesis", kind, value)
+    ];
+    if UNSCHEDULED_KINDS.iter().any(|(unscheduled, _)| *unscheduled == kind) {
+        fields.push(("unscheduled", Value::Bool(true)));
+    }
+    non_client_entry("nemesis", kind, map_value(fields))
 }
 
 /// Returns the history entry for a suspended thread, failed disk call, admin action or custom fault
@@ -314,7 +326,7 @@ pub(super) fn directive_entry(
 ) -> Entry {
     let value = map_value([
         ("fault", int_value(id)),
-        ("asked", Value::text(verbs::to_original(asked))),
+        ("asked", Value::text(asked)),
         ("done", Value::text(node.map_or(kind.to_owned(), |node| format!("{kind} {node}")))),
         ("sentence", Value::text(sentence)),
     ]);
@@ -323,14 +335,14 @@ pub(super) fn directive_entry(
 
 /// Returns the history entry for the first observed effect of a fault.
 pub fn took_effect(id: u64) -> Entry {
-    non_client_entry("nemesis", "bite", map_value([("fault", int_value(id))]))
+    non_client_entry("nemesis", TOOK_EFFECT, map_value([("fault", int_value(id))]))
 }
 
 /// Returns the history entry for a healed fault, with its observed effect.
 pub fn healed(id: u64, took_effect: bool, observed: &str) -> Entry {
     let value = map_value([
         ("fault", int_value(id)),
-        ("bit", Value::Bool(took_effect)),
+        ("took_effect", Value::Bool(took_effect)),
         ("observed", Value::text(observed)),
     ]);
     non_client_entry("nemesis", "heal", value)
@@ -339,7 +351,7 @@ pub fn healed(id: u64, took_effect: bool, observed: &str) -> Entry {
 /// Returns whether `entry` records that a fault took effect.
 pub(super) fn shows_effect(entry: &Entry) -> bool {
     let is_of_nemesis = matches!(&entry.process, Process::Named(name) if &**name == "nemesis");
-    is_of_nemesis && (&*entry.f == "bite" || field(&entry.value, "bit") == Some(&Value::Bool(true)))
+    is_of_nemesis && (&*entry.f == TOOK_EFFECT || is_set(&entry.value, "took_effect"))
 }
 
 /// Returns the history entry that marks the start of the final reads, when all faults are healed
@@ -405,16 +417,20 @@ pub(crate) fn memory(events: &[Event]) -> Vec<MemoryUse> {
 /// Returns all faults in a history, in order of injection.
 pub fn faults(events: &[Event]) -> Vec<FaultSpan> {
     let mut spans: BTreeMap<u64, FaultSpan> = BTreeMap::new();
-    for event in events_of_process(events, "nemesis") {
+    let mut events: Vec<Event> = events_of_process(events, "nemesis").cloned().collect();
+    migrate::history::upgrade(&mut events);
+    for event in &events {
         let Some(id) = integer_field(&event.value, "fault") else { continue };
         match (&*event.f, spans.get_mut(&id)) {
             ("heal", Some(span)) => {
                 span.to_ns = event.time;
-                span.took_effect = field(&event.value, "bit") == Some(&Value::Bool(true));
+                span.took_effect = is_set(&event.value, "took_effect");
                 span.observed = text_field(&event.value, "observed");
             }
-            ("bite", Some(span)) => (span.took_effect, span.took_effect_ns) = (true, event.time),
-            ("heal" | "bite", None) => {}
+            (TOOK_EFFECT, Some(span)) => {
+                (span.took_effect, span.took_effect_ns) = (true, event.time)
+            }
+            ("heal" | TOOK_EFFECT, None) => {}
             (kind, _) => {
                 let span = FaultSpan {
                     id,
@@ -427,6 +443,7 @@ pub fn faults(events: &[Event]) -> Vec<FaultSpan> {
                     took_effect: false,
                     took_effect_ns: None,
                     observed: "not healed before the history ends".into(),
+                    unscheduled: is_set(&event.value, "unscheduled"),
                 };
                 spans.insert(id, span);
             }
@@ -476,7 +493,7 @@ pub(super) fn non_client_entry(process: &str, f: &str, value: Value) -> Entry {
     }
 }
 
-pub(super) fn map_value<const N: usize>(pairs: [(&str, Value); N]) -> Value {
+pub(super) fn map_value<'a>(pairs: impl IntoIterator<Item = (&'a str, Value)>) -> Value {
     Value::map(pairs.into_iter().map(|(key, value)| (Value::text(key), value)))
 }
 
@@ -487,6 +504,10 @@ pub(super) fn int_value(number: u64) -> Value {
 pub(super) fn field<'a>(value: &'a Value, name: &str) -> Option<&'a Value> {
     let Value::Map(pairs) = value else { return None };
     pairs.iter().find(|(key, _)| key.as_text() == Some(name)).map(|(_, value)| value)
+}
+
+fn is_set(value: &Value, name: &str) -> bool {
+    field(value, name) == Some(&Value::Bool(true))
 }
 
 pub(super) fn integer_field(value: &Value, name: &str) -> Option<u64> {
@@ -587,25 +608,22 @@ mod tests {
     }
 
     #[test]
-    fn faults_are_recorded_under_their_original_names() {
-        for (current, original) in [
-            ("half-open n1 | n2", "strand n1 | n2"),
-            ("power-loss n1", "unplug n1"),
-            ("slow-cpu n1 at 10%", "throttle n1 at 10%"),
-            ("clock-jump n1 by 3s", "leap n1 by 3s"),
-            ("clock-drift n1 at 50%", "drift n1 at 50%"),
-            ("clock-strobe n1 every 1s", "strobe n1 every 1s"),
-            ("full-disk n1", "fill n1"),
-            ("fsync-failure n1", "balk n1"),
+    fn faults_are_recorded_under_the_verbs_of_schedules() {
+        for text in [
+            "half-open n1 | n2",
+            "power-loss n1",
+            "slow-cpu n1 at 10%",
+            "clock-jump n1 by 3s",
+            "clock-drift n1 at 50%",
+            "clock-strobe n1 every 1s",
+            "full-disk n1",
+            "fsync-failure n1",
         ] {
-            let span = &faults(&[event(0, injected(1, &resolved(current, current)))])[0];
-            assert_eq!([&*span.asked, &*span.done], [original, original]);
-            assert_eq!(Some(&*span.kind), original.split(' ').next());
-            assert_eq!(span.injected(), Injected::Action(current.parse().unwrap()));
+            let span = &faults(&[event(0, injected(1, &resolved(text, text)))])[0];
+            assert_eq!([&*span.asked, &*span.done], [text, text]);
+            assert_eq!(Some(&*span.kind), text.split(' ').next());
+            assert_eq!(span.injected(), Injected::Action(text.parse().unwrap()));
         }
-        let entry =
-            directive_entry(1, CRASH_POINT, "at 0s when n1 enters f then full-disk n1", None, "");
-        assert_eq!(faults(&[event(0, entry)])[0].asked, "at 0s when n1 enters f then fill n1");
     }
 
     #[test]

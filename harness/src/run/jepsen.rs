@@ -61,6 +61,7 @@ pub(crate) fn faults(events: &[Event]) -> Vec<FaultSpan> {
             took_effect: true,
             took_effect_ns: None,
             observed: OBSERVED.into(),
+            unscheduled: false,
         });
     }
     spans

@@ -10,7 +10,6 @@
 //! | `redaction` | keeping secrets out of these files |
 
 mod compressed;
-pub mod format1;
 pub mod inputs;
 pub mod logs;
 pub mod messages;

@@ -1,12 +1,14 @@
-//! The version that is recorded in stored files.
+//! The version and the format number that are recorded in stored files.
 
 use std::sync::OnceLock;
 
 use serde::Serialize;
 
+use crate::migrate::FormatNumber;
+
 static BUILD_VERSION: OnceLock<&str> = OnceLock::new();
 
-/// Returns the version of Rashomon, such as `0.2.0`, or `0.2.0+41b64f6` if the commit is known.
+/// Returns the version of Rashomon, such as `1.2.3`, or `1.2.3+abcdef0` if the commit is known.
 pub fn current() -> &'static str {
     BUILD_VERSION.get().copied().unwrap_or(env!("CARGO_PKG_VERSION"))
 }
@@ -28,18 +30,27 @@ pub fn is_newer(version: &str) -> bool {
     numbers(version) > numbers(current())
 }
 
-/// Serialises as the fields of `T`, followed by a field `version`.
+/// Serialises as the fields of `T`, followed by the fields `format_number` and `version`.
 #[derive(Debug, Serialize)]
 pub struct Versioned<T> {
     #[serde(flatten)]
     contents: T,
+    format_number: FormatNumber,
     version: &'static str,
 }
 
-impl<T> Versioned<T> {
+impl<T: Serialize> Versioned<T> {
     /// Adds the current version to `contents`, which must serialise as a map.
     pub fn new(contents: T) -> Self {
-        Versioned { contents, version: current() }
+        Versioned { contents, format_number: FormatNumber, version: current() }
+    }
+
+    /// Returns the text of a JSON file.
+    ///
+    /// # Panics
+    /// If the contents have a map whose keys are not strings.
+    pub fn to_pretty_json(&self) -> Vec<u8> {
+        serde_json::to_vec_pretty(self).expect("all map keys are strings")
     }
 }
 

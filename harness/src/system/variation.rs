@@ -149,7 +149,7 @@ mod tests {
         }
     }
 
-    /// The seeds of released hunts depend on these numbers, which releases compute with `powf`.
+    /// The seeds of stored hunts depend on these numbers.
     #[test]
     fn the_numbers_are_those_of_the_standard_power() {
         let (mut rng, mut same_rng) = (ChaCha8Rng::seed_from_u64(1), ChaCha8Rng::seed_from_u64(1));

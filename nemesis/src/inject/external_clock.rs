@@ -21,7 +21,7 @@ pub(crate) async fn inject(
 ) -> Result<bool, InjectError> {
     match (node_fault, node_fault.jump_ns()) {
         (_, Some(ns)) => change_clock(process, |clock| clock.jump(ns)).await,
-        (NodeFault::Drift(rate), _) => change_clock(process, |clock| clock.drift(rate)).await,
+        (NodeFault::ClockDrift(rate), _) => change_clock(process, |clock| clock.drift(rate)).await,
         _ => Err(InjectError::Deaf(node_fault)),
     }
 }
@@ -114,7 +114,7 @@ mod tests {
     #[tokio::test]
     async fn a_jump_in_either_direction_outlasts_the_shell_that_launches_a_node() {
         let hour = Duration::from_secs(3_600);
-        for jump in [NodeFault::Leap(hour), NodeFault::jump_back(hour)] {
+        for jump in [NodeFault::ClockJump(hour), NodeFault::jump_back(hour)] {
             let directory = tempfile::tempdir().unwrap();
             let (data, log) = (directory.path().join("data"), directory.path().join("log"));
             let args = vec!["-c".into(), "read go; exec cat".into()];
@@ -147,7 +147,9 @@ mod tests {
             let mut process = NodeProcess::start_in(Node(1), launch, environment).unwrap();
             while process.exited().unwrap().is_none() {
                 if round % 4 < 2 {
-                    inject(&mut process, NodeFault::Leap(Duration::from_secs(1))).await.unwrap();
+                    inject(&mut process, NodeFault::ClockJump(Duration::from_secs(1)))
+                        .await
+                        .unwrap();
                 }
                 process.resume().unwrap();
                 tokio::task::yield_now().await;
@@ -163,7 +165,7 @@ mod tests {
         let launch = Launch { program: "/bin/sh".into(), args, data, log };
         let environment = SpawnEnvironment::default();
         let mut process = NodeProcess::start_in(Node(1), launch, environment).unwrap();
-        assert!(!inject(&mut process, NodeFault::Leap(Duration::from_secs(1))).await.unwrap());
+        assert!(!inject(&mut process, NodeFault::ClockJump(Duration::from_secs(1))).await.unwrap());
     }
 
     #[tokio::test]
@@ -186,7 +188,7 @@ mod tests {
         process.send_line("first").await.unwrap();
         assert!(echoes("first", 3_000).await);
         process.pause().await.unwrap();
-        assert!(inject(&mut process, NodeFault::Leap(Duration::from_secs(1))).await.unwrap());
+        assert!(inject(&mut process, NodeFault::ClockJump(Duration::from_secs(1))).await.unwrap());
         process.send_line("second").await.unwrap();
         assert!(!echoes("second", 20).await, "the clock fault resumed the process");
         process.resume().unwrap();

@@ -48,7 +48,7 @@ pub trait Network: Send {
     /// # Errors
     /// Fails if the node's disk does not support power loss.
     fn cut_power(&mut self, _node: Node) -> Result<(), InjectError> {
-        Err(InjectError::Unheard(Shutdown::Unplug))
+        Err(InjectError::Unheard(Shutdown::PowerLoss))
     }
 
     /// Makes the node's disk available again after a power loss.
@@ -64,7 +64,7 @@ pub trait Network: Send {
     /// # Errors
     /// Fails if the node has no dedicated disk, or if the disk cannot be written.
     fn fill_disk(&mut self, _node: Node) -> Result<(), InjectError> {
-        Err(InjectError::Deaf(NodeFault::Fill))
+        Err(InjectError::Deaf(NodeFault::FullDisk))
     }
 
     /// Frees the space taken by [`Network::fill_disk`] on all disks.
@@ -123,7 +123,7 @@ impl Network for Hosts {
     fn cut_power(&mut self, node: Node) -> Result<(), InjectError> {
         match Hosts::cut_power(self, node)? {
             true => Ok(()),
-            false => Err(InjectError::Unheard(Shutdown::Unplug)),
+            false => Err(InjectError::Unheard(Shutdown::PowerLoss)),
         }
     }
 
@@ -134,7 +134,7 @@ impl Network for Hosts {
     fn fill_disk(&mut self, node: Node) -> Result<(), InjectError> {
         match Hosts::fill_disk(self, node)? {
             true => Ok(()),
-            false => Err(InjectError::Deaf(NodeFault::Fill)),
+            false => Err(InjectError::Deaf(NodeFault::FullDisk)),
         }
     }
 

@@ -10,5 +10,4 @@ pub mod nodes;
 pub mod role;
 pub mod schedule;
 pub mod syntax;
-pub mod verbs;
 pub mod wait;

@@ -122,7 +122,7 @@ fn tokenize(text: &str) -> Vec<Token<'_>> {
 }
 
 /// Returns the length in bytes of the first token of `text`, which must not start with white space.
-pub(crate) fn token_length(text: &str) -> usize {
+pub fn token_length(text: &str) -> usize {
     if let Some(symbol) = PUNCTUATION.iter().find(|symbol| text.starts_with(**symbol)) {
         return symbol.len();
     }

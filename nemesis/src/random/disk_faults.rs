@@ -24,16 +24,18 @@ impl DiskFaults {
         if healing.fault != FaultKind::Disk.healing_step() {
             return fault;
         }
-        let is_failure =
-            matches!(last_injection.fault, Fault::Node(NodeFault::Fill | NodeFault::Balk, _));
+        let is_failure = matches!(
+            last_injection.fault,
+            Fault::Node(NodeFault::FullDisk | NodeFault::FsyncFailure, _)
+        );
         let nodes = fault.steps.iter().rev().find_map(|step| match &step.fault {
             Fault::Node(_, nodes) | Fault::Shutdown(_, nodes) => Some(nodes.clone()),
             _ => None,
         });
         let Some(nodes) = nodes else { return fault };
         let (injection, cure) = match self.fills_disks && is_failure {
-            true => (Fault::Node(NodeFault::Fill, nodes), FaultKind::Disk.healing_step()),
-            false => (Fault::Shutdown(Shutdown::Unplug, nodes), Fault::Restart(None)),
+            true => (Fault::Node(NodeFault::FullDisk, nodes), FaultKind::Disk.healing_step()),
+            false => (Fault::Shutdown(Shutdown::PowerLoss, nodes), Fault::Restart(None)),
         };
         let steps = vec![Step::at(fault.begins, injection), Step::at(healing.at, cure)];
         FaultSteps { begins: fault.begins, steps }

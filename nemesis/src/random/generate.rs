@@ -92,8 +92,6 @@ impl FaultKind {
     }
 
     pub(crate) fn from_name(name: &str) -> Option<Self> {
-        // `network` is the name that the first release's simulator used for link faults.
-        let name = if name == "network" { FaultKind::Link.name() } else { name };
         FaultKind::ALL.into_iter().find(|kind| kind.name() == name)
     }
 
@@ -104,9 +102,7 @@ impl FaultKind {
             let others = kind.other_fault_sequences(5, rng).into_iter().flatten();
             others.map(|(_, fault)| fault).chain([kind.leader_fault()])
         });
-        faults
-            .filter(|it| it.verb() == crate::language::verbs::current(verb))
-            .find_map(|it| Self::of(&it))
+        faults.filter(|it| it.verb() == verb).find_map(|it| Self::of(&it))
     }
 
     /// Returns the kind of `fault`, or `None` for file faults and for steps that only heal.
@@ -118,8 +114,8 @@ impl FaultKind {
             Fault::Link(..) => Some(FaultKind::Link),
             Fault::Shutdown(Shutdown::Kill, _) => Some(FaultKind::Kill),
             Fault::Shutdown(Shutdown::Stop, _) => Some(FaultKind::Restart),
-            Fault::Shutdown(Shutdown::Unplug, _) => Some(FaultKind::Disk),
-            Fault::Node(NodeFault::Throttle(_), _) => Some(FaultKind::Cpu),
+            Fault::Shutdown(Shutdown::PowerLoss, _) => Some(FaultKind::Disk),
+            Fault::Node(NodeFault::SlowCpu(_), _) => Some(FaultKind::Cpu),
             Fault::Node(node_fault, _) => Some(match node_fault.part() {
                 Part::Process => FaultKind::Pause,
                 Part::Clock => FaultKind::Clock,
@@ -153,7 +149,7 @@ impl FaultKind {
             FaultKind::Link => slow_links(Partition::both(Pick::Leader, Pick::Rest), LINK_DELAY),
             FaultKind::Restart => Fault::Shutdown(Shutdown::Stop, Pick::Leader.into()),
             FaultKind::Membership => Fault::Retire(Pick::Leader.into()),
-            FaultKind::Cpu => Fault::Node(NodeFault::Throttle(Percent(10)), Pick::Leader.into()),
+            FaultKind::Cpu => Fault::Node(NodeFault::SlowCpu(Percent(10)), Pick::Leader.into()),
         }
     }
 
@@ -209,23 +205,23 @@ impl FaultKind {
                 Fault::Node(NodeFault::Pause, Pick::Everyone.into()),
             ],
             FaultKind::Cpu => vec![
-                Fault::Node(NodeFault::Throttle(Percent(10)), Pick::Random(1).into()),
-                Fault::Node(NodeFault::Throttle(Percent(30)), Pick::Everyone.into()),
+                Fault::Node(NodeFault::SlowCpu(Percent(10)), Pick::Random(1).into()),
+                Fault::Node(NodeFault::SlowCpu(Percent(30)), Pick::Everyone.into()),
             ],
             FaultKind::Clock => vec![
                 Fault::Node(clock_drift(400), Pick::Random(1).into()),
                 Fault::Node(clock_drift(50), Pick::Minority.into()),
-                Fault::Node(NodeFault::Strobe(STROBE_PERIOD), Pick::Leader.into()),
-                Fault::Node(NodeFault::Leap(CLOCK_JUMP), Pick::Random(1).into()),
-                Fault::Node(NodeFault::Leap(CLOCK_JUMP), Pick::Everyone.into()),
+                Fault::Node(NodeFault::ClockStrobe(STROBE_PERIOD), Pick::Leader.into()),
+                Fault::Node(NodeFault::ClockJump(CLOCK_JUMP), Pick::Random(1).into()),
+                Fault::Node(NodeFault::ClockJump(CLOCK_JUMP), Pick::Everyone.into()),
             ],
             FaultKind::Disk => vec![
                 Fault::Node(SLOW_DISK, Pick::Minority.into()),
                 Fault::Node(SLOW_DISK, Pick::Everyone.into()),
-                Fault::Node(NodeFault::Fill, Pick::Random(1).into()),
-                Fault::Node(NodeFault::Fill, Pick::Leader.into()),
-                Fault::Node(NodeFault::Balk, Pick::Leader.into()),
-                Fault::Node(NodeFault::Balk, Pick::Minority.into()),
+                Fault::Node(NodeFault::FullDisk, Pick::Random(1).into()),
+                Fault::Node(NodeFault::FullDisk, Pick::Leader.into()),
+                Fault::Node(NodeFault::FsyncFailure, Pick::Leader.into()),
+                Fault::Node(NodeFault::FsyncFailure, Pick::Minority.into()),
             ],
             FaultKind::Link => vec![
                 slow_links(Partition::one_way(Pick::Rest, Pick::Leader), LINK_DELAY),
@@ -241,7 +237,7 @@ impl FaultKind {
                     Partition::one_way(Pick::Leader, Pick::Rest),
                 ),
                 Fault::Link(LinkFault::Reset, Partition::both(Pick::Everyone, Pick::Everyone)),
-                Fault::Link(LinkFault::Strand, Partition::both(Pick::Leader, Pick::Rest)),
+                Fault::Link(LinkFault::HalfOpen, Partition::both(Pick::Leader, Pick::Rest)),
             ],
             FaultKind::Restart => [Pick::Random(1), Pick::Minority, Pick::Everyone]
                 .map(|pick| Fault::Shutdown(Shutdown::Stop, pick.into()))
@@ -290,7 +286,7 @@ fn overlapping_membership_changes() -> [FaultSequence; 3] {
 
 /// Cuts the power, then restarts the nodes halfway through the fault.
 fn power_loss(nodes: Pick) -> FaultSequence {
-    let cut = Fault::Shutdown(Shutdown::Unplug, nodes.into());
+    let cut = Fault::Shutdown(Shutdown::PowerLoss, nodes.into());
     vec![(0.0, cut), (0.5, Fault::Restart(None))]
 }
 
@@ -342,7 +338,7 @@ const LOW_BANDWIDTH: Rate = Rate(20_000);
 const LINK_DELAY: Duration = Duration::from_millis(100);
 
 fn clock_drift(percent: u16) -> NodeFault {
-    NodeFault::Drift(Percent(percent))
+    NodeFault::ClockDrift(Percent(percent))
 }
 
 fn slow_links(links: Partition, by: Duration) -> Fault {

@@ -151,7 +151,10 @@ impl FaultPlan {
         };
         let needs_disk = |step: &Step| {
             let fault = &step.fault;
-            matches!(fault, Fault::Shutdown(Shutdown::Unplug, _) | Fault::Node(NodeFault::Fill, _))
+            matches!(
+                fault,
+                Fault::Shutdown(Shutdown::PowerLoss, _) | Fault::Node(NodeFault::FullDisk, _)
+            )
         };
         schedule.steps().iter().any(needs_disk)
     }
@@ -187,7 +190,7 @@ impl FaultPlan {
     /// power of external nodes.
     pub fn has_power_loss(&self) -> bool {
         let is_power_loss =
-            |step: &Step| matches!(step.fault, Fault::Shutdown(Shutdown::Unplug, _));
+            |step: &Step| matches!(step.fault, Fault::Shutdown(Shutdown::PowerLoss, _));
         self.explicit_schedule().is_some_and(|schedule| schedule.steps().iter().any(is_power_loss))
             || self.disk_faults().is_some()
     }

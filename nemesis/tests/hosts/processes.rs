@@ -48,7 +48,7 @@ fn a_daemon_is_paused_and_killed_with_its_node() {
         let (second, other) = start(&hosts, Node(2), directory.path()).await;
         let mut injector = Injector::new(hosts, [first, second]);
         let pause = KeptFaults::from_iter([(Node(1), NodeFault::Pause)]);
-        let throttle = KeptFaults::from_iter([(Node(1), NodeFault::Throttle(Percent::WHOLE))]);
+        let throttle = KeptFaults::from_iter([(Node(1), NodeFault::SlowCpu(Percent::WHOLE))]);
         let none = KeptFaults::default();
         for (action, kept, expected) in [
             ("pause n1, n2", &none, ["stopped", "stopped"]),

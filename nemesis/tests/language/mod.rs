@@ -221,7 +221,7 @@ proptest! {
             let [injection, healing] = pair else { panic!("a fault is never healed") };
             prop_assert!(injection.at < healing.at && healing.at < run);
             prop_assert!(injection.fault.is_injection());
-            let undo = if injection.fault.name() == "cut" { Fault::Heal } else { Fault::Restart(None) };
+            let undo = if injection.fault.verb() == "cut" { Fault::Heal } else { Fault::Restart(None) };
             prop_assert_eq!(&healing.fault, &undo);
             injections.push(&injection.fault);
         }
@@ -230,7 +230,7 @@ proptest! {
         prop_assert!(last + run.mul_f64(0.3).min(Duration::from_millis(2500)) <= run);
         for (name, leader) in [("cut", "cut leader | rest"), ("kill", "kill leader")] {
             let own: Vec<String> =
-                injections.iter().filter(|f| f.name() == name).map(ToString::to_string).collect();
+                injections.iter().filter(|f| f.verb() == name).map(ToString::to_string).collect();
             let wanted = kinds.0.iter().any(|p| (p.name() == "kill") == (name == "kill"));
             prop_assert_eq!(wanted, !own.is_empty());
             prop_assert!(own.first().is_none_or(|first| first == leader));
@@ -332,10 +332,10 @@ fn errors_give_the_position_and_the_expected_input() {
         ("at 3s kill random -1", "line 1, column 19: expected a number of nodes, such as `1`, found `-1`".to_owned()),
         ("at 3s add leader", "line 1, column 11: expected new nodes such as `n6`, or nothing to add the next unused node, found `leader`".to_owned()),
         ("at 3s transfer n2", "line 1, column 16: expected `to`, found `n2`".to_owned()),
-        ("at 3s leap n1", "line 1, column 14: expected `by` and a time, as in `by 3s`, found the end".to_owned()),
+        ("at 3s clock-jump n1", "line 1, column 14: expected `by` and a time, as in `by 3s`, found the end".to_owned()),
         ("at 3s stall n1 by much", "line 1, column 19: expected a duration (write 30s, 500ms, 2m or 1h; a plain number is seconds), found `much`".to_owned()),
-        ("at 3s drift n1 150%", "line 1, column 16: expected `at` and a percentage, as in `at 50%`, found `150%`".to_owned()),
-        ("at 3s drift n1 at 0%", "line 1, column 19: expected a percentage from `1%` to `1000%`, found `0%`".to_owned()),
+        ("at 3s clock-drift n1 150%", "line 1, column 16: expected `at` and a percentage, as in `at 50%`, found `150%`".to_owned()),
+        ("at 3s clock-drift n1 at 0%", "line 1, column 19: expected a percentage from `1%` to `1000%`, found `0%`".to_owned()),
         ("at 3s slow n1 | n2", "line 1, column 19: expected `by` and a time, as in `by 3s`, found the end".to_owned()),
         ("at 3s heal n1", "line 1, column 12: expected the end of the line or `;`, found `n1`".to_owned()),
         ("seed 1\nseed 2", "line 2, column 1: expected `at`, `every` or `then`, found `seed`".to_owned()),
@@ -402,7 +402,7 @@ fn scopes_survive_printing_and_editing() {
     let text =
         "at 2s steady n1, leader; every 1s until 2s kill leader for 1s; at 0s pause n2 for 9s";
     let schedule: Schedule = text.parse().expect(text);
-    let names: Vec<&str> = schedule.steps().iter().map(|step| step.fault.name()).collect();
+    let names: Vec<&str> = schedule.steps().iter().map(|step| step.fault.verb()).collect();
     assert_eq!(names, ["pause", "kill", "restart", "steady", "kill", "restart", "resume"]);
     let starts = [2, 5, 6].map(|end| schedule.scope(end).cloned());
     assert_eq!(starts, [1, 4, 0].map(|start| Some(Scope::Step(start))));

@@ -7,7 +7,6 @@ use proptest::prelude::*;
 use rand::Rng;
 use rashomon_nemesis::internal::language::fault::Fault;
 use rashomon_nemesis::internal::language::schedule::Step;
-use rashomon_nemesis::internal::language::verbs::to_original;
 use rashomon_nemesis::internal::random::swarm::Mixture;
 use rashomon_nemesis::{FaultKind, FaultKinds, FaultPlan, Schedule};
 use serde::{Deserialize, Serialize};
@@ -54,7 +53,7 @@ proptest! {
         for number in [0, steps.len(), usize::MAX - 1] {
             prop_assert_eq!(plan.rng(number).next_u64(), schedule.rng(number).next_u64());
         }
-        let changes = |fault: &Fault| ["add", "remove", "retire"].contains(&fault.name());
+        let changes = |fault: &Fault| ["add", "remove", "retire"].contains(&fault.verb());
         let changes = schedule.steps().iter().any(|step| changes(&step.fault));
         prop_assert_eq!(plan.changes_members(), changes);
         let kinds = plan.kinds().0;
@@ -131,15 +130,14 @@ fn steps_of_a_very_long_run_are_generated_lazily() {
 #[test]
 #[ignore = "gate"]
 fn the_schedules_of_seeds_are_stable() {
-    let recorded = |schedule: &Schedule| to_original(&schedule.to_string());
     let (mut rounds, mut mixtures) = (crc32fast::Hasher::new(), crc32fast::Hasher::new());
     for seed in 0..1000 {
         let chosen = FaultKind::ALL.into_iter().enumerate().filter(|(bit, _)| seed >> bit & 1 == 1);
         let kinds = FaultKinds(chosen.map(|(_, kind)| kind).collect());
         let (run, nodes) = (Duration::from_millis(seed * 97), 1 + (seed % 7) as u16);
-        rounds.update(recorded(&Schedule::generate(&kinds, seed, run, nodes)).as_bytes());
+        rounds.update(Schedule::generate(&kinds, seed, run, nodes).to_string().as_bytes());
         let mixture = Mixture::generate(&kinds, seed);
-        mixtures.update(recorded(&mixture.schedule(seed, run, nodes)).as_bytes());
+        mixtures.update(mixture.schedule(seed, run, nodes).to_string().as_bytes());
     }
     assert_eq!((rounds.finalize(), mixtures.finalize()), (881_771_873, 678_674_274));
 }

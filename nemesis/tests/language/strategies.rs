@@ -45,14 +45,14 @@ pub(crate) fn node_fault() -> impl Strategy<Value = NodeFault> {
     let rate = (1u16..=1000).prop_map(|rate| Percent::new(rate).expect("it is in range"));
     prop_oneof![
         Just(NodeFault::Pause),
-        any::<Duration>().prop_map(NodeFault::Leap),
-        rate.prop_map(NodeFault::Drift),
-        (1u16..100).prop_map(|it| NodeFault::Throttle(Percent::new(it).expect("in range"))),
+        any::<Duration>().prop_map(NodeFault::ClockJump),
+        rate.prop_map(NodeFault::ClockDrift),
+        (1u16..100).prop_map(|it| NodeFault::SlowCpu(Percent::new(it).expect("in range"))),
         Just(NodeFault::Squeeze),
-        (1u64..).prop_map(|ms| NodeFault::Strobe(Duration::from_millis(ms))),
+        (1u64..).prop_map(|ms| NodeFault::ClockStrobe(Duration::from_millis(ms))),
         any::<Duration>().prop_map(NodeFault::Stall),
-        Just(NodeFault::Fill),
-        Just(NodeFault::Balk),
+        Just(NodeFault::FullDisk),
+        Just(NodeFault::FsyncFailure),
     ]
 }
 
@@ -64,7 +64,7 @@ pub(crate) fn link_fault() -> impl Strategy<Value = LinkFault> {
         1 => (1u16..=100).prop_map(|it| LinkFault::Lose(Percent::new(it).expect("in range"))),
         2 => (1u32..).prop_map(|it| LinkFault::Limit(Rate::new(it).expect("a non-zero rate"))),
         1 => Just(LinkFault::Reset),
-        1 => Just(LinkFault::Strand),
+        1 => Just(LinkFault::HalfOpen),
     ]
 }
 

@@ -8,7 +8,6 @@ use rashomon_harness::internal::search::hunt::summary::SuspectedBug;
 use rashomon_harness::internal::text::figures::{count, many, span};
 use rashomon_harness::internal::workload::commands::Commands;
 use rashomon_harness::plan::WorkloadName;
-use rashomon_nemesis::internal::language::verbs;
 
 use super::page::Page;
 use super::{Example, environment, time};
@@ -90,7 +89,7 @@ pub(super) fn write(
     if example.is_none() && has_faults {
         page.block("text", &finding.schedule.join("\n"));
     }
-    let kinds: BTreeSet<String> = faults.iter().map(|it| verbs::to_current(&it.kind)).collect();
+    let kinds: BTreeSet<String> = faults.iter().map(|it| it.kind.clone()).collect();
     let used = EXPLANATIONS.iter().filter(|(kind, _)| kinds.contains(*kind));
     let explanations: Vec<&str> = used.map(|(_, text)| *text).collect();
     if !explanations.is_empty() {
@@ -205,8 +204,7 @@ fn describe_faults(page: &Page, injected: &[&FaultSpan], observed_ns: Option<u64
         let series: Vec<&FaultSpan> =
             injected.iter().copied().filter(|it| series_key(it) == key).collect();
         // Folding these would hide which crash point each one follows.
-        let ends_process =
-            ["kill", "stop", "power-loss"].contains(&&*verbs::to_current(&fault.kind));
+        let ends_process = ["kill", "stop", "power-loss"].contains(&fault.kind.as_str());
         let is_folded = series.len() >= MIN_REPEATS && !(ends_process && has_single_point);
         has_single_point |= fault.kind == CRASH_POINT && !is_folded;
         let step = match is_folded {
@@ -255,7 +253,7 @@ fn describe_series(page: &Page, series: &[&FaultSpan]) -> String {
 }
 
 fn describe_fault(page: &Page, fault: &FaultSpan) -> String {
-    let kind = verbs::to_current(&fault.kind);
+    let kind = fault.kind.clone();
     let prefix = match &*kind {
         CRASH_POINT => "crash point: ",
         ADMIN => "admin action ",

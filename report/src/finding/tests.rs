@@ -154,6 +154,7 @@ fn repeated_faults_are_one_step_and_crash_points_are_explained() {
         took_effect: true,
         took_effect_ns: None,
         observed: String::new(),
+        unscheduled: false,
     };
     let admin = |id| {
         fault(id, "admin", format!("at {id}s admin compact on n1"), "admin n1", "compact on n1")
@@ -162,11 +163,12 @@ fn repeated_faults_are_one_step_and_crash_points_are_explained() {
     results.coverage.faults = (1..=25).map(admin).collect();
     results.coverage.faults.extend([
         fault(26, "crash-point", String::new(), "crash-point n2", "n2 calls fsync on wal"),
-        fault(27, "unplug", "unplug n2".into(), "unplug n2", "n2 lost power"),
+        fault(27, "power-loss", "power-loss n2".into(), "power-loss n2", "n2 lost power"),
         fault(28, "crash-point", String::new(), "crash-point", "it did not fire"),
     ]);
     results.coverage.faults[3].done = "admin".into();
-    let again = |id| fault(id, "unplug", "unplug n2".into(), "unplug n2", "n2 lost power");
+    let again =
+        |id| fault(id, "power-loss", "power-loss n2".into(), "power-loss n2", "n2 lost power");
     results.coverage.faults.extend([29, 30].map(again));
     results.coverage.faults[25].observed = "stack: fsync < flush".into();
     let text = format(&finding(json!({})), &results, &[]);

@@ -33,7 +33,6 @@ use rashomon_checker::internal::explain::Explanation;
 use rashomon_checker::internal::verdict::check::self_checked::SELF_CHECKED;
 use rashomon_checker::internal::verdict::counterexample::Counterexample as Finding;
 use rashomon_checker::internal::verdict::guarantees::{self, LINEARIZABLE, Row};
-use rashomon_harness::internal::facts::findings::verdict_sentence;
 use rashomon_harness::internal::judge::cause::Cause;
 use rashomon_harness::internal::results::statistics::{Coverage, FunctionSummary};
 use rashomon_harness::internal::text::figures;
@@ -131,7 +130,7 @@ impl<'a> Page<'a> {
             .map_or(self.claims_linearizability(), |row| row.guarantee == LINEARIZABLE);
         Page {
             finding: self.finding.filter(|_| is_finding_decisive),
-            why: verdict_sentence(self.verdict, self.why),
+            why: self.why,
             ..self.clone()
         }
     }

@@ -124,6 +124,7 @@ fn sample_results(verdict: VerdictKind, why: &str, operations: &[OperationLine])
                 took_effect,
                 took_effect_ns: took_effect.then_some((from + 2) * NANOS_PER_MS),
                 observed: observed.into(),
+                unscheduled: false,
             }
         };
     let leader =

@@ -8,7 +8,6 @@ use rashomon_harness::internal::search::hunt::search_space::Choices;
 use rashomon_harness::internal::search::hunt::search_space::omission::Omission;
 use rashomon_harness::internal::search::hunt::summary::{Covered, PointCounts};
 use rashomon_harness::internal::text::figures::{count, many};
-use rashomon_nemesis::internal::language::verbs;
 
 use crate::document::table::{Column, Table};
 use crate::document::text::Text;
@@ -123,7 +122,6 @@ fn choices_row(title: &str, tested: &BTreeSet<String>, untested: &BTreeSet<Strin
         "settings" => ("store settings", as_given),
         "sizes" => ("cluster sizes", as_given),
         "patterns" => ("fault patterns", pattern_label),
-        "faults" => (title, verbs::current),
         "admin" => ("admin actions", as_given),
         _ => (title, as_given),
     };

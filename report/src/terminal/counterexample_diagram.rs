@@ -9,7 +9,6 @@ use rashomon_checker::internal::explain::diagram::{self, Bar, Style};
 use rashomon_checker::internal::history::operation::Outcome;
 use rashomon_checker::internal::verdict::counterexample::OperationLine;
 use rashomon_harness::internal::results::statistics::Coverage;
-use rashomon_nemesis::internal::language::verbs;
 
 use crate::client_name;
 use crate::document::look::{Ink, Look};
@@ -194,8 +193,7 @@ fn fault_and_leader_rows(shown: &[(&OperationLine, bool)], coverage: &Coverage) 
     let faults =
         coverage.faults.iter().filter(|it| it.took_effect && was_active(it.from_ns, it.to_ns));
     let faults = faults.map(|it| {
-        let description =
-            if it.done.is_empty() { verbs::to_current(&it.kind) } else { it.done_text() };
+        let description = if it.done.is_empty() { it.kind.clone() } else { it.done_text() };
         row(format!("fault {}", it.id), it.from_ns, it.to_ns, description)
     });
     let is_new = |ns: u64| first <= ns && ns <= last;

@@ -9,7 +9,6 @@ use rashomon_harness::internal::results::statistics::Coverage;
 use rashomon_harness::internal::run::fault_log::MemoryUse;
 use rashomon_harness::internal::text::figures::size;
 use rashomon_harness::results::Results;
-use rashomon_nemesis::internal::language::verbs;
 
 use super::proof::counterexample;
 use crate::document::table::{Column, Table};
@@ -158,7 +157,7 @@ pub(crate) fn labelled_notes(results: &Results) -> impl Iterator<Item = (&'stati
 fn format_fault_kinds(coverage: &Coverage) -> String {
     let mut kinds: Vec<(&str, usize)> = Vec::new();
     for fault in coverage.actual_faults() {
-        let verb = verbs::current(&fault.kind);
+        let verb = fault.kind.as_str();
         match kinds.iter_mut().find(|(kind, _)| *kind == verb) {
             Some((_, times)) => *times += 1,
             None => kinds.push((verb, 1)),
@@ -268,6 +267,7 @@ mod tests {
             took_effect,
             took_effect_ns: None,
             observed: String::new(),
+            unscheduled: false,
         }
     }
 

@@ -4,7 +4,7 @@ use rashomon_checker::VerdictKind;
 use rashomon_checker::internal::common::text::{self, one_line, quote};
 use rashomon_checker::internal::verdict::finding::{Finding, FindingKind, Findings};
 use rashomon_checker::internal::verdict::guarantees::{self, LINEARIZABLE, Row, Status};
-use rashomon_harness::internal::facts::findings::{is_declaration, verdict_sentence};
+use rashomon_harness::internal::facts::findings::is_declaration;
 use rashomon_harness::internal::facts::notes::NoteKind;
 use rashomon_harness::internal::judge::cause::Cause;
 use rashomon_harness::internal::text::figures::{count, instant, many};
@@ -241,7 +241,7 @@ fn verdict_headline(results: &Results) -> String {
         (Some(finding), Some(row)) if row.guarantee == LINEARIZABLE => {
             final_readers::named(finding, &finding.explanation.brief())
         }
-        _ => verdict_sentence(results.verdict, &results.why).to_owned(),
+        _ => results.why.clone(),
     }
 }
 

@@ -196,6 +196,7 @@ fn the_stack_of_a_crash_point_before_the_violation_is_shown() {
             took_effect: true,
             took_effect_ns: None,
             observed: observed.into(),
+            unscheduled: false,
         });
     }
     let text = print(&results);

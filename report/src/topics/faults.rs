@@ -44,7 +44,7 @@ pub(super) const TOPICS: &[Topic] = topics! {
         "A network fault that restricts a link's bandwidth."
     "reset":
         "A network fault that aborts a connection with a TCP reset, cutting off the next message."
-    "half-open, half-open connection, strand":
+    "half-open, half-open connection":
         "A network fault in which an established connection silently stops delivering data. The \
          sender gets no error, so it can detect the failure only by a timeout."
     "kill":
@@ -60,7 +60,7 @@ pub(super) const TOPICS: &[Topic] = topics! {
          garbage collection. A paused leader may resume without knowing that it has been replaced."
     "cpu":
         "The kind of fault that restricts the CPU time of a node. See slow-cpu."
-    "slow-cpu, throttle":
+    "slow-cpu":
         "A fault that gives a node only a fraction of its normal CPU time, so that it responds \
          late and its inputs queue up."
     "squeeze":
@@ -68,15 +68,15 @@ pub(super) const TOPICS: &[Topic] = topics! {
     "clock":
         "The kind of fault that makes a node's clock wrong: it jumps, runs at the wrong rate, or \
          alternates between fast and slow."
-    "clock-jump, leap":
+    "clock-jump":
         "A fault that moves a node's clock forward at once, as when a virtual machine resumes. \
          Timeouts and leases on that node expire early. It can also set the wall clock back."
     "clock-offset, clock offsets":
         "The simulator starts the nodes' clocks up to 1,000 s apart. This counts as a fault only for \
          a store that orders writes by its clocks."
-    "clock-drift, drift":
+    "clock-drift":
         "A fault that makes a node's clock run faster or slower than real time."
-    "clock-strobe, strobe":
+    "clock-strobe":
         "A fault that makes a node's clock alternate rapidly between running fast and running \
          slow."
     "disk":
@@ -85,12 +85,12 @@ pub(super) const TOPICS: &[Topic] = topics! {
     "stall, slow disk":
         "A disk fault that delays every write before it becomes durable. A stall of the machine is a \
          time in which Rashomon could not run, and does not count against a deadline."
-    "full-disk, fill":
+    "full-disk":
         "A disk fault in which writes fail because no space is left (ENOSPC)."
-    "fsync-failure, balk":
+    "fsync-failure":
         "A disk fault in which fsync returns an I/O error (EIO) and some of the data that was not \
          yet synced is lost. Retrying the fsync does not recover it (Rebello et al. 2020)."
-    "power-loss, unplug":
+    "power-loss":
         "A fault that stops a node abruptly and discards some or all of the data that it had \
          written but not synced to disk. Unlike a kill, it exposes writes that were acknowledged \
          before fsync."

@@ -97,7 +97,7 @@ fn collections_and_their_properties_are_defined() {
 fn faults_are_defined() {
     assert_defined(FaultKind::ALL.map(FaultKind::name));
     assert_defined(FileFault::ALL.map(FileFault::name));
-    assert_defined(Shutdown::ALL.map(Shutdown::name));
+    assert_defined(Shutdown::ALL.map(Shutdown::verb));
     let others = "cut hold slow lose limit reset squeeze drift strobe stall clock-strobe bit-rot \
                   crash-point disk-error admin";
     assert_defined(others.split(' '));
@@ -130,20 +130,14 @@ fn terms_of_a_first_run_are_defined() {
 }
 
 #[test]
-fn old_terms_are_aliases_of_the_preferred_ones() {
-    for (old, preferred) in [
+fn other_terms_lead_to_the_preferred_ones() {
+    for (other, preferred) in [
         ("done", "ok"),
         ("refused", "failed"),
         ("info", "indeterminate"),
         ("cannot be placed", "cannot be linearized"),
-        ("leap", "clock-jump"),
-        ("strand", "half-open"),
-        ("unplug", "power-loss"),
-        ("balk", "fsync-failure"),
-        ("fill", "full-disk"),
-        ("throttle", "slow-cpu"),
     ] {
-        let topic = find(old).expect(old);
+        let topic = find(other).expect(other);
         assert_eq!(topic.name.split(", ").next(), Some(preferred));
     }
 }

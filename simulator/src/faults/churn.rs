@@ -188,7 +188,7 @@ mod tests {
             );
             let parsed: Schedule = schedule.to_string().parse().expect("the schedule parses");
             assert_eq!(parsed, schedule);
-            let names = schedule.steps().iter().map(|step| step.fault.name());
+            let names = schedule.steps().iter().map(|step| step.fault.verb());
             let names: BTreeSet<&str> = names.collect();
             assert!(
                 has_partitions || !names.contains("cut") && !names.contains("hold"),

@@ -65,7 +65,7 @@ pub(crate) fn with_walk(mut scenario: Scenario, settings: &Settings) -> Scenario
         environment.every.set(RandomFault::BitRot, None);
     }
     let delay_max = tolerable_delay(&scenario, profile, election);
-    scenario.climate = environment.moderated(nodes, time_limit, delay_max);
+    scenario.environment = environment.moderated(nodes, time_limit, delay_max);
     let operations = scenario.operations.operations().iter();
     let run = SimulatedRun {
         profile,

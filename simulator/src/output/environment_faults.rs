@@ -41,7 +41,7 @@ impl CheckedRun {
 
     /// Returns each fault of the environment, and whether it took effect.
     fn environment(&self) -> Vec<(&'static str, bool)> {
-        let (environment, traffic) = (&self.scenario.climate, &self.recorded.traffic);
+        let (environment, traffic) = (&self.scenario.environment, &self.recorded.traffic);
         let usual = Environment::FAULT_FREE;
         let has_slow_links =
             environment.latency.is_slow(usual.latency) || environment.uneven != usual.uneven;
@@ -72,11 +72,11 @@ impl CheckedRun {
     /// Returns how far each initial node's clock starts ahead of the earliest, or nothing if the
     /// clocks agree.
     fn clock_offsets(&self) -> Vec<Duration> {
-        let Scenario { nodes, climate, seed, .. } = &self.scenario;
+        let Scenario { nodes, environment, seed, .. } = &self.scenario;
         if self.scenario.has_synchronised_clocks() || *nodes < 2 {
             return Vec::new();
         }
-        let readings = initial_clock_readings(*nodes, climate, *seed);
+        let readings = initial_clock_readings(*nodes, environment, *seed);
         let earliest = readings.iter().min().copied().unwrap_or_default();
         readings.into_iter().map(|reading| reading - earliest).collect()
     }

@@ -48,7 +48,7 @@ pub struct Recorded {
     /// Network statistics.
     pub traffic: Traffic,
     /// Statistics on node faults.
-    pub hardship: FaultStats,
+    pub fault_stats: FaultStats,
     /// Coverage counters of the invariant checker and the simulator, including those that are zero.
     pub sightings: Vec<(&'static str, u64)>,
     /// Duration of the run, in nanoseconds of virtual time.

@@ -109,7 +109,7 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
         checker: Option<W>,
         record: RecordOptions,
     ) -> Self {
-        let mut world = World::new(scenario.nodes, options, scenario.climate, scenario.seed);
+        let mut world = World::new(scenario.nodes, options, scenario.environment, scenario.seed);
         if scenario.has_synchronised_clocks() {
             world.synchronise_clocks();
         }
@@ -198,7 +198,7 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
             recovery: self.recovery.unwrap_or(Recovery { took_ms: None, missing: None }),
             breach: self.violation,
             traffic: self.world.traffic(),
-            hardship: self.world.stats,
+            fault_stats: self.world.stats,
             sightings,
             virtual_ns: self.world.now(),
             simulated: self.world.events,
@@ -486,7 +486,7 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
                 let crashed: Vec<NodeId> = ids
                     .filter(|id| match shutdown {
                         // In the simulator, a kill also loses unsynced writes.
-                        Shutdown::Kill | Shutdown::Unplug => self.world.crash(*id),
+                        Shutdown::Kill | Shutdown::PowerLoss => self.world.crash(*id),
                         Shutdown::Stop => self.world.stop(*id),
                     })
                     .collect();

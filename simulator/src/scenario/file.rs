@@ -1,26 +1,24 @@
-//! Reads and writes scenario files of any release.
+//! Reads and writes scenario files.
 //!
 //! An unknown key is an error, because users edit these files. The exception is a file whose header
 //! shows that a later release wrote it.
 
 use std::path::Path;
 
-use rashomon_harness::internal::run_files::{format1, version};
+use rashomon_harness::internal::migrate;
+use rashomon_harness::internal::run_files::version;
 use rashomon_harness::internal::text::text_file;
 use serde::de::Error as _;
-use serde_json::{Map, Value};
+use serde_json::Value;
 
 use super::{Scenario, ScenarioError};
 
-/// Prefix of the header comment that records Rashomon's version. It is a comment because earlier
-/// releases would reject an unknown key.
+/// Prefix of the header comment that records Rashomon's version.
 const VERSION_HEADER_PREFIX: &str = "# rashomon ";
 
-/// The valid top-level keys of a scenario file, separated by spaces. Older files call the table
-/// `environment` by the name `climate`.
-const SCENARIO_KEYS: &str = "store bug guarantees expect workload nodes seed time_limit operation_timeout mixture \
-    schedule operations roam client_links values sessionless small_limits environment \
-    climate";
+/// The valid top-level keys of a scenario file, separated by spaces.
+const SCENARIO_KEYS: &str = "format_number store bug guarantees expect workload nodes seed time_limit operation_timeout mixture \
+    schedule operations roam client_links values sessionless small_limits environment";
 const ENVIRONMENT_KEYS: &str =
     "latency fsync loss duplication holding held_max uneven power_loss drift_ppm every";
 
@@ -32,7 +30,7 @@ pub struct ScenarioFile {
     pub scenario: Scenario,
     /// The version of Rashomon that wrote the file, if its header names one.
     pub version: Option<String>,
-    /// Keys that were ignored because they belong to another release.
+    /// Keys that were ignored because this build does not use them.
     pub ignored: Vec<String>,
 }
 
@@ -55,37 +53,21 @@ impl ScenarioFile {
         let version =
             comments.find_map(|line| line.strip_prefix(VERSION_HEADER_PREFIX)).map(str::to_owned);
         let version = version.filter(|it| it.starts_with(|first: char| first.is_ascii_digit()));
-        let error = match toml::from_str(text) {
-            Ok(scenario) => return Ok(ScenarioFile { scenario, version, ignored: Vec::new() }),
-            Err(error) => error,
-        };
-        let mut fields: Map<String, Value> = toml::from_str(text)?;
-        if fields.contains_key("environment") && fields.contains_key("climate") {
-            return Err(toml::de::Error::custom(
-                "both [environment] and its older name [climate] are given; move all their \
-                 settings to [environment]",
-            ));
-        }
-        let is_newer = version.as_deref().is_some_and(version::is_newer);
-        if !is_newer && !fields.contains_key("reads") && !fields.contains_key("luck") {
-            return Err(error);
-        }
-        format1::upgrade_scenario(&mut fields);
-        let mut ignored = Vec::from_iter(fields.remove("luck").map(|_| "luck".to_owned()));
-        if is_newer {
+        let written: Value = toml::from_str(text)?;
+        let mut fields = written.clone();
+        let mut ignored =
+            migrate::scenario::upgrade(&mut fields).map_err(toml::de::Error::custom)?;
+        if version.as_deref().is_some_and(version::is_newer) {
             remove_unknown_keys(&mut fields, SCENARIO_KEYS, "", &mut ignored);
-            for key in ["environment", "climate"] {
-                if let Some(Value::Object(environment)) = fields.get_mut(key) {
-                    remove_unknown_keys(
-                        environment,
-                        ENVIRONMENT_KEYS,
-                        &format!("{key}."),
-                        &mut ignored,
-                    );
-                }
+            if let Some(environment) = fields.get_mut("environment") {
+                remove_unknown_keys(environment, ENVIRONMENT_KEYS, "environment.", &mut ignored);
             }
         }
-        let scenario = serde_json::from_value(fields.into()).map_err(toml::de::Error::custom)?;
+        // Errors include a line number only when the original text is parsed.
+        let scenario = match fields == written {
+            true => toml::from_str(text)?,
+            false => serde_json::from_value(fields).map_err(toml::de::Error::custom)?,
+        };
         Ok(ScenarioFile { scenario, version, ignored })
     }
 
@@ -97,12 +79,8 @@ impl ScenarioFile {
 
 /// Removes the fields whose names are not in the space-separated list `known`, and adds their names
 /// to `removed`.
-fn remove_unknown_keys(
-    fields: &mut Map<String, Value>,
-    known: &str,
-    prefix: &str,
-    removed: &mut Vec<String>,
-) {
+fn remove_unknown_keys(fields: &mut Value, known: &str, prefix: &str, removed: &mut Vec<String>) {
+    let Value::Object(fields) = fields else { return };
     fields.retain(|key, _| {
         let is_known = known.split(' ').any(|it| it == key);
         removed.extend((!is_known).then(|| format!("{prefix}{key}")));
@@ -121,10 +99,10 @@ mod tests {
 
     #[test]
     fn unknown_keys_are_errors_unless_a_later_release_wrote_the_file() {
-        let body = format!("colour = 1\n{SCENARIO}[climate]\nwind = 2\n");
+        let body = format!("colour = 1\n{SCENARIO}[environment]\nwind = 2\n");
         let file =
             ScenarioFile::parse(&format!("{VERSION_HEADER_PREFIX}99.0.0+abcdef0\n{body}")).unwrap();
-        assert_eq!(file.ignored, ["colour", "climate.wind"]);
+        assert_eq!(file.ignored, ["colour", "environment.wind"]);
         assert_eq!(file.scenario, ScenarioFile::parse(SCENARIO).unwrap().scenario);
         for header in
             ["", "# rashomon 0.1.0\n", &format!("{VERSION_HEADER_PREFIX}{}\n", version::current())]
@@ -139,7 +117,7 @@ mod tests {
         let tables = |key: &str| format!("[{key}]\ndrift_ppm = 7\n[{key}.every]\npause = '2s'\n");
         let parse = |tables: &str| ScenarioFile::parse(&format!("{SCENARIO}{tables}"));
         let scenario = parse(&tables("environment")).unwrap().scenario;
-        assert_eq!(scenario.climate.drift_ppm, 7);
+        assert_eq!(scenario.environment.drift_ppm, 7);
         assert_eq!(parse(&tables("climate")).unwrap().scenario, scenario);
 
         let text = ScenarioFile::text(&scenario);
@@ -148,9 +126,8 @@ mod tests {
             "{text}"
         );
         assert!(!text.contains("climate"), "{text}");
+        assert!(ScenarioFile::parse(&text.replace("environment", "climate")).is_err());
         assert_eq!(ScenarioFile::parse(&text).unwrap().scenario, scenario);
-        let json = serde_json::to_value(&scenario).unwrap();
-        assert!(json["climate"].is_object() && json.get("environment").is_none(), "{json}");
 
         for both in
             [tables("climate") + &tables("environment"), "[environment]\n[climate.every]".into()]
@@ -163,16 +140,17 @@ mod tests {
         );
         let later = ScenarioFile::parse(&later).unwrap();
         assert_eq!(later.ignored, ["environment.wind"]);
-        assert_eq!(later.scenario.climate.drift_ppm, 7);
+        assert_eq!(later.scenario.environment.drift_ppm, 7);
     }
 
     /// Compares our lists of keys with those that serde prints in its error for an unknown key.
     #[test]
     fn known_key_lists_match_the_serde_fields() {
-        for (text, known) in [("x = 1", SCENARIO_KEYS), ("[climate]\nx = 1", ENVIRONMENT_KEYS)] {
+        for (text, known) in [("x = 1", SCENARIO_KEYS), ("[environment]\nx = 1", ENVIRONMENT_KEYS)]
+        {
             let error = toml::from_str::<Scenario>(text).unwrap_err();
             let expected = error.message().split('`').skip(3).step_by(2);
-            let mut expected: Vec<&str> = expected.filter(|key| *key != "contract").collect();
+            let mut expected: Vec<&str> = expected.collect();
             let mut known: Vec<&str> = known.split(' ').collect();
             expected.sort_unstable();
             known.sort_unstable();
@@ -181,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_of_the_first_release_are_converted() {
+    fn the_keys_of_a_file_without_a_format_number_are_converted() {
         let parse = |extra_keys: &str| ScenarioFile::parse(&format!("{extra_keys}\n{SCENARIO}"));
         let lease = parse("reads = 'lease'\nluck = '1s 7'").unwrap();
         assert_eq!(

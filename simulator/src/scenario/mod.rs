@@ -10,13 +10,13 @@ pub mod file;
 pub mod tuning;
 pub(crate) mod value_encoding;
 
-use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use rand::RngExt;
 use rashomon_checker::verdict::Guarantees;
+use rashomon_harness::internal::migrate::FormatNumber;
 use rashomon_harness::internal::plan::streams::{Stream, stream};
 use rashomon_harness::internal::run_files::version;
 use rashomon_harness::internal::search::comparison::plan::WARM_UP;
@@ -45,6 +45,9 @@ use value_encoding::Values;
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Scenario {
+    /// The number of the file's format. A file without one may have the names of any format.
+    #[serde(default)]
+    pub format_number: FormatNumber,
     /// The name of the store, with its settings. With the suffix `@default`, a built-in store has
     /// the other settings of a live run. Otherwise the seed chooses them, and `election` applies only
     /// with the suffix `@random`. A last suffix `@synchronised` makes the clocks agree at the start.
@@ -53,7 +56,7 @@ pub struct Scenario {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bug: Option<String>,
     /// The guarantees to check, if they differ from those that the store claims.
-    #[serde(default, alias = "contract", skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub guarantees: Option<Guarantees>,
     /// The expected result: `valid`, or a kind of violation such as `stale-read`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -99,11 +102,8 @@ pub struct Scenario {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub small_limits: bool,
     /// The environment: network, disk and clock conditions that apply throughout the run.
-    ///
-    /// Its key is `environment` in scenario files and `climate` in JSON. Either can be read.
-    #[serde(default, alias = "environment")]
-    #[cfg_attr(feature = "schema", schemars(rename = "environment"))]
-    pub climate: Environment,
+    #[serde(default)]
+    pub environment: Environment,
 }
 
 /// An error from loading a scenario file.
@@ -171,16 +171,7 @@ const OPERATION_TIMEOUTS: [Duration; 4] = [
 impl Scenario {
     /// Returns the scenario as TOML.
     pub fn to_toml(&self) -> String {
-        const EXPECT: &str = "a scenario can be serialized as TOML";
-        // Serde cannot name a field differently in TOML and JSON, so rename `climate` to
-        // `environment` in the text. It is the last field, so its tables are at the end.
-        let section =
-            |key| toml::to_string_pretty(&BTreeMap::from([(key, &self.climate)])).expect(EXPECT);
-        let text = toml::to_string_pretty(self).expect(EXPECT);
-        match text.strip_suffix(&section("climate")) {
-            Some(rest) => rest.to_owned() + &section("environment"),
-            None => text,
-        }
+        toml::to_string_pretty(self).expect("a scenario can be serialized as TOML")
     }
 }
 
@@ -248,6 +239,7 @@ impl Scenario {
             schedule = seeded.filter_map(|step| (step.at <= time_limit).then(|| step.clone()));
         }
         let scenario = Scenario {
+            format_number: FormatNumber,
             store: Tuning::Random.mark(&profile.name),
             bug: settings.bug.clone(),
             expect: None,
@@ -272,7 +264,7 @@ impl Scenario {
             values: Values::Integers,
             sessionless: 0,
             small_limits: false,
-            climate: environment,
+            environment,
         };
         if settings.has_walk() { walk::with_walk(scenario, settings) } else { scenario }
     }
@@ -286,6 +278,7 @@ impl Scenario {
             }
         };
         Scenario {
+            format_number: FormatNumber,
             store: plan.store.clone(),
             bug: plan.bug.clone(),
             guarantees: plan.expected.then(|| plan.guarantees.clone()),
@@ -303,7 +296,7 @@ impl Scenario {
             values: Values::Integers,
             sessionless: 0,
             small_limits: false,
-            climate: Environment::FAULT_FREE,
+            environment: Environment::FAULT_FREE,
         }
     }
 
@@ -333,7 +326,7 @@ impl Scenario {
         if !(Duration::from_millis(1)..=Duration::from_secs(60)).contains(&timeout) {
             return Err(InvalidScenario::Timeout);
         }
-        if self.climate.drift_ppm > Environment::DRIFT_PPM_MAX {
+        if self.environment.drift_ppm > Environment::DRIFT_PPM_MAX {
             return Err(InvalidScenario::Drift);
         }
         self.schedule.check(self.nodes)?;

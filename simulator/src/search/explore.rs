@@ -59,7 +59,7 @@ pub struct Coverage {
     /// Network statistics.
     pub traffic: Traffic,
     /// Statistics on node faults.
-    pub hardship: FaultStats,
+    pub fault_stats: FaultStats,
     /// Coverage counters: how often each situation of interest, such as a snapshot installation,
     /// occurred.
     pub sometimes: BTreeMap<Cow<'static, str>, u64>,
@@ -98,7 +98,7 @@ impl Coverage {
             overlapping: results.coverage.overlapping as u64,
             faults,
             traffic: seed.recorded.traffic,
-            hardship: seed.recorded.hardship,
+            fault_stats: seed.recorded.fault_stats,
             sometimes: sightings.map(|(name, count)| (Cow::from(*name), *count)).collect(),
             virtual_ns: seed.recorded.virtual_ns,
             events: seed.recorded.simulated,
@@ -125,7 +125,7 @@ impl Coverage {
             *sum = (sum.0 + injected, sum.1 + effective);
         }
         self.traffic.add(other.traffic);
-        self.hardship.add(other.hardship);
+        self.fault_stats.add(other.fault_stats);
         for (name, count) in other.sometimes {
             *self.sometimes.entry(name).or_default() += count;
         }

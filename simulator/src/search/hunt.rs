@@ -36,7 +36,11 @@ pub fn simulate(plan: &Plan) -> Result<CheckedRun, SeedError> {
     let operations = &mut rng(Stream::Operations);
     let mut scenario = Scenario {
         operations: Script::generate(plan.workload, load, plan.time_limit(), operations),
-        climate: Environment::generate(&FaultKinds::default(), false, &mut rng(Stream::LinkFault)),
+        environment: Environment::generate(
+            &FaultKinds::default(),
+            false,
+            &mut rng(Stream::LinkFault),
+        ),
         store: Tuning::Random.mark(&plan.store),
         seed: seed_with_timers_of(plan),
         ..Scenario::from_plan(plan)

@@ -11,6 +11,8 @@ use std::path::Path;
 use rashomon_checker::VerdictKind;
 use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 use rashomon_harness::internal::judge::signature::Signature;
+use rashomon_harness::internal::migrate;
+use rashomon_harness::internal::run::fault_log::BACKGROUND_IDS;
 use rashomon_harness::internal::run_files::version;
 use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
@@ -23,7 +25,6 @@ use crate::system::Simulated;
 use crate::verdict::check::run_scenario;
 use crate::verdict::write::write_history;
 use crate::verdict::{CheckedRun, SeedError};
-use crate::world::crashes::without_environment_crashes;
 
 /// The search for a stored violation ends after this many seeds or `EVENTS_MAX` simulated events,
 /// which takes a few seconds.
@@ -100,14 +101,16 @@ impl Stored {
     /// Returns the first line of the stored history that differs from the history of `run`, counted
     /// from 1.
     pub fn first_difference(&self, run: &CheckedRun) -> Option<usize> {
-        let stored = String::from_utf8_lossy(self.history.as_ref()?);
-        let mut replayed = Vec::new();
-        write_history(&run.recorded.events, &mut replayed).ok()?;
-        let mut earlier = Vec::new();
-        write_history(&without_environment_crashes(&run.recorded.events), &mut earlier).ok()?;
-        // Releases up to 0.5.0 did not record the environment's crashes.
-        let difference = first_different_line(&stored, &replayed)?;
-        Some(difference.max(first_different_line(&stored, &earlier)?))
+        let stored = self.history.as_ref()?;
+        let upgraded = migrate::history::upgrade_file(stored);
+        let stored = String::from_utf8_lossy(upgraded.as_ref().unwrap_or(stored));
+        let mut furthest = 0;
+        for events in migrate::history::stored_forms(&run.recorded.events, BACKGROUND_IDS) {
+            let mut replayed = Vec::new();
+            write_history(&events, &mut replayed).ok()?;
+            furthest = furthest.max(first_different_line(&stored, &replayed)?);
+        }
+        Some(furthest)
     }
 
     /// Looks for the stored violation if `run` lacks it. Runs the same scenario with other seeds,

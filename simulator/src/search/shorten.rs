@@ -137,7 +137,7 @@ pub fn shorten(
     // A run reaches only a small part of a sequence.
     let steps = with_timed_steps(&run).schedule.lines();
     let kinds = latest.borrow().fault_kinds_with(&steps);
-    let environment = environment_faults(&run.scenario.climate).into_iter();
+    let environment = environment_faults(&run.scenario.environment).into_iter();
     let offsets = run.has_clock_offsets().then(|| "the clocks start apart".to_owned());
     let environment = environment.map(|fault| fault.description).chain(offsets);
     let environment = environment.map(|description| format!("throughout: {description}"));
@@ -295,8 +295,8 @@ impl Shrinker<'_> {
 
 /// Returns `scenario` without each fault of its environment, and without each of its steps.
 fn without_each_fault(scenario: &Scenario) -> Vec<Scenario> {
-    let calmer = environment_faults(&scenario.climate).into_iter();
-    let calmer = calmer.map(|fault| Scenario { climate: fault.without, ..scenario.clone() });
+    let calmer = environment_faults(&scenario.environment).into_iter();
+    let calmer = calmer.map(|fault| Scenario { environment: fault.without, ..scenario.clone() });
     let all = steps(scenario);
     let without = |index| with_steps(scenario, [&all[..index], &all[index + 1..]].concat());
     calmer.chain((0..all.len()).map(without)).collect()
@@ -305,17 +305,17 @@ fn without_each_fault(scenario: &Scenario) -> Vec<Scenario> {
 /// Returns `scenario` with a slow disk, and with a slow network, instead of several faults of its
 /// environment. Those often serve only to widen a race.
 fn slowed(scenario: &Scenario) -> Vec<Scenario> {
-    if environment_faults(&scenario.climate).len() < 2 {
+    if environment_faults(&scenario.environment).len() < 2 {
         return Vec::new();
     }
-    let quiet = calm(scenario).climate;
+    let quiet = calm(scenario).environment;
     let slow = [Environment { fsync: SLOW, ..quiet }, Environment { latency: SLOW, ..quiet }];
-    slow.map(|climate| Scenario { climate, ..scenario.clone() }).into()
+    slow.map(|environment| Scenario { environment, ..scenario.clone() }).into()
 }
 
 /// Returns the number of steps, and of faults in the environment.
 fn fault_count(scenario: &Scenario) -> usize {
-    steps(scenario).len() + environment_faults(&scenario.climate).len()
+    steps(scenario).len() + environment_faults(&scenario.environment).len()
 }
 
 /// Returns the members of a cluster that starts with `nodes` and then gets `steps`.
@@ -389,9 +389,9 @@ fn environment_faults(environment: &Environment) -> Vec<EnvironmentFault> {
 
 /// Returns `scenario` without the faults of its environment.
 fn calm(scenario: &Scenario) -> Scenario {
-    let mut climate = scenario.climate;
-    while let Some(fault) = environment_faults(&climate).pop() {
-        climate = fault.without;
+    let mut environment = scenario.environment;
+    while let Some(fault) = environment_faults(&environment).pop() {
+        environment = fault.without;
     }
-    Scenario { climate, ..scenario.clone() }
+    Scenario { environment, ..scenario.clone() }
 }

@@ -338,12 +338,12 @@ impl<'a> Shrinker<'a> {
         ];
         for change in changes {
             let mut candidate = self.best.clone();
-            change(&mut candidate.climate);
+            change(&mut candidate.environment);
             self.try_candidate(candidate);
         }
         for fault in RandomFault::ALL {
             let mut candidate = self.best.clone();
-            candidate.climate.every.set(fault, None);
+            candidate.environment.every.set(fault, None);
             self.try_candidate(candidate);
         }
         if let Some(candidate) = self.with_synchronised_clocks() {

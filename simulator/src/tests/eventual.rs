@@ -35,7 +35,7 @@ fn bit_rot_never_destroys_a_node_that_a_quorum_needs() {
                 ..eventual_settings("eventual", "register", "disk")
             };
             let has_bit_rot = (1..=8).any(|seed| {
-                let environment = Scenario::generate(seed, &settings).climate;
+                let environment = Scenario::generate(seed, &settings).environment;
                 environment.every.interval(RandomFault::BitRot).is_some()
             });
             let survivors = nodes / 2 + 1;
@@ -74,7 +74,7 @@ fn every_variant_satisfies_its_guarantees_and_converges() {
             let why = found.first.map(|run| run.judged.results.why);
             assert_eq!((found.violations.len(), why), (0, None), "{store}, {workload_name}");
             assert!(found.unknown.is_empty(), "{store}, {workload_name}: {:?}", found.unknown);
-            crashes += found.coverage.hardship.crashes_with_loss;
+            crashes += found.coverage.fault_stats.crashes_with_loss;
             for (name, count) in found.coverage.sometimes {
                 *sometimes.entry(name).or_insert(0) += count;
             }

@@ -142,7 +142,7 @@ fn single_node_store_survives_kills_pauses_and_disk_faults() {
         "{:?}",
         found.unknown
     );
-    assert!(found.coverage.hardship.crashes_with_loss > 0, "{:?}", found.coverage.hardship);
+    assert!(found.coverage.fault_stats.crashes_with_loss > 0, "{:?}", found.coverage.fault_stats);
     assert!(Stores.profile("single", 3).is_err(), "this store supports only one node");
 }
 
@@ -221,7 +221,7 @@ fn step_can_wait_for_a_leader_change() {
          at 4s restart; at 7.9s when leader changes kill leader",
     );
     let elected = log_times(&run, "leads term").into_iter().find(|time| *time > 2.0);
-    let kills = run.recorded.struck.iter().filter(|step| step.fault.name() == "kill");
+    let kills = run.recorded.struck.iter().filter(|step| step.fault.verb() == "kill");
     let kill_times: Vec<f64> = kills.map(|step| step.at.as_secs_f64()).collect();
     assert_eq!(kill_times.len(), 1, "the second kill never triggers: {kill_times:?}");
     let delay = kill_times[0] - elected.expect("the majority elects a leader");
@@ -264,7 +264,7 @@ fn scheduled_clock_jumps_and_disk_stalls_take_effect() {
     let baseline = elected("seed 1");
     assert_eq!(baseline.len(), elected("at 2s stall leader by 1ms; at 4s clear").len());
     // A follower whose clock jumps past its election timeout starts an election.
-    assert!(elected("at 2s leap rest by 10s").len() > baseline.len());
+    assert!(elected("at 2s clock-jump rest by 10s").len() > baseline.len());
     let run = run_schedule("at 2s stall everyone by 60ms; at 4s clear");
     let latency = |run: &CheckedRun| {
         let functions = run.judged.results.functions.iter();
@@ -276,7 +276,7 @@ fn scheduled_clock_jumps_and_disk_stalls_take_effect() {
 
 #[test]
 fn full_disk_stops_a_node_until_it_is_cleared() {
-    let run = run_schedule("at 2s fill leader; at 5s clear");
+    let run = run_schedule("at 2s full-disk leader; at 5s clear");
     let stops = log_times(&run, "stops because its disk is full");
     let [stop] = stops.as_slice() else { panic!("expected exactly one stop: {stops:?}") };
     assert!((2.0..5.0).contains(stop), "{stop}");
@@ -386,7 +386,7 @@ fn raft_passes_at_every_cluster_size() {
             "{nodes} nodes: {:?}",
             found.unknown
         );
-        assert!(found.coverage.hardship.crashes > 0, "{nodes} nodes");
+        assert!(found.coverage.fault_stats.crashes > 0, "{nodes} nodes");
     }
 }
 
@@ -430,8 +430,8 @@ fn correct_store_recovers_after_all_fault_kinds() {
         coverage.traffic.held,
         coverage.traffic.stopped,
         coverage.traffic.waited,
-        coverage.hardship.crashes_with_loss,
-        coverage.hardship.pauses,
+        coverage.fault_stats.crashes_with_loss,
+        coverage.fault_stats.pauses,
     ];
     assert!(reached.iter().all(|count| *count > 0), "{coverage:?}");
     assert!(coverage.sometimes.values().all(|count| *count > 0), "{coverage:?}");

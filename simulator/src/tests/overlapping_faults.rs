@@ -16,7 +16,7 @@ fn accepts_writes_later(schedule: &str) -> bool {
     let mut settings = settings(workload("register"), "none", None);
     settings.schedule = Some(schedule.parse().expect(schedule));
     let scenario =
-        Scenario { climate: Environment::FAULT_FREE, ..Scenario::generate(1, &settings) };
+        Scenario { environment: Environment::FAULT_FREE, ..Scenario::generate(1, &settings) };
     let run = run_scenario(&Stores, scenario, RecordOptions::NOTHING).expect("the run completes");
     let stored = run.scenario.resolved(&run.recorded).to_toml();
     let stored: Scenario = toml::from_str(&stored).expect("a scenario");
@@ -38,7 +38,7 @@ fn each_message_is_counted_once_under_every_link_fault() {
         settings.schedule = Some(schedule.parse().expect(fault));
         settings.time_limit = Duration::from_secs(3);
         let scenario =
-            Scenario { climate: Environment::FAULT_FREE, ..Scenario::generate(1, &settings) };
+            Scenario { environment: Environment::FAULT_FREE, ..Scenario::generate(1, &settings) };
         let run =
             run_scenario(&Stores, scenario, RecordOptions::NOTHING).expect("the run completes");
         let traffic = run.recorded.traffic;
@@ -52,12 +52,12 @@ fn each_message_is_counted_once_under_every_link_fault() {
 #[test]
 #[ignore = "gate"]
 fn healing_one_node_leaves_other_nodes_faulty() {
-    for (fault, undo) in [("kill", "restart"), ("pause", "resume"), ("fill", "clear")] {
+    for (fault, undo) in [("kill", "restart"), ("pause", "resume"), ("full-disk", "clear")] {
         let majority = format!("at 1s {fault} n1, n2, n3");
         assert!(!accepts_writes_later(&format!("{majority}; at 2s {fault} n4 for 1s")), "{fault}");
         assert!(!accepts_writes_later(&format!("{majority}; at 2s {undo} n4")), "{fault}");
         assert!(accepts_writes_later(&format!("{majority}; at 2s {undo} n3")), "{fault}");
         assert!(accepts_writes_later(&format!("{majority} for 1s; at 1.5s {fault} n4")), "{fault}");
     }
-    assert!(!accepts_writes_later("at 1s pause everyone; at 2s throttle everyone at 90% for 1s"));
+    assert!(!accepts_writes_later("at 1s pause everyone; at 2s slow-cpu everyone at 90% for 1s"));
 }

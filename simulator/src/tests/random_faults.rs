@@ -27,7 +27,7 @@ fn run_with_faults(seed: u64, faults: &[(RandomFault, u64)]) -> CheckedRun {
     let settings = settings(workload("register"), "kill", None);
     let mut scenario = Scenario::generate(seed, &settings);
     for (random_fault, every_ms) in faults {
-        scenario.climate.every.set(*random_fault, Some(every_ms * 1_000_000));
+        scenario.environment.every.set(*random_fault, Some(every_ms * 1_000_000));
     }
     run_scenario(&Stores, scenario, RecordOptions::EVENT_LOG).expect("the run completes")
 }
@@ -102,7 +102,7 @@ fn node_stays_down_between_disk_failure_and_restart() {
         }
         let full = run.judged.results.coverage.faults.iter();
         let full = full.filter(|fault| fault.kind == "full-disk").count() as u64;
-        repeated += u64::from(run.recorded.hardship.writes_without_room > full);
+        repeated += u64::from(run.recorded.fault_stats.writes_without_room > full);
     }
     assert!(failures > 50, "{failures} failures");
     assert!(repeated > 0, "a node that starts while its disk is still full fails again");
@@ -129,7 +129,7 @@ fn bit_rot_destroys_at_most_a_minority() {
             let starts = lost.iter().any(|id| line.ends_with(&format!(" {id} starts")));
             assert!(!starts, "seed {seed}: {line}");
         }
-        assert_eq!(run.recorded.hardship.lost_nodes, lost.len() as u64);
+        assert_eq!(run.recorded.fault_stats.lost_nodes, lost.len() as u64);
         *losses.entry(lost.len() as u64).or_default() += 1;
         let repeated = run_scenario(&Stores, run.scenario.clone(), RecordOptions::NOTHING);
         assert_eq!(history(&run), history(&repeated.expect("the run completes")), "seed {seed}");
@@ -141,9 +141,9 @@ fn bit_rot_destroys_at_most_a_minority() {
 fn excessive_clock_drift_is_rejected() {
     let settings = settings(workload("register"), "clock", None);
     let mut scenario = Scenario::generate(1, &settings);
-    scenario.climate.drift_ppm = Environment::DRIFT_PPM_MAX;
+    scenario.environment.drift_ppm = Environment::DRIFT_PPM_MAX;
     assert_eq!(scenario.check(), Ok(()));
-    scenario.climate.drift_ppm += 1;
+    scenario.environment.drift_ppm += 1;
     assert_eq!(scenario.check(), Err(InvalidScenario::Drift));
 }
 

@@ -64,7 +64,7 @@ fn faults_that_a_store_does_not_claim_to_survive_are_left_out() {
     assert_eq!(count("raft:reads=lease", &jumps), 0);
     assert!(count("raft", &jumps) > 0);
     let loses_nodes =
-        |scenario: &Scenario| scenario.climate.every.interval(RandomFault::BitRot).is_some();
+        |scenario: &Scenario| scenario.environment.every.interval(RandomFault::BitRot).is_some();
     assert_eq!(count("eventual:r=5,w=5", &loses_nodes), 0);
     assert!(count("raft", &loses_nodes) > 0);
 }

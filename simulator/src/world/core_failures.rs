@@ -246,7 +246,7 @@ mod tests {
     #[ignore = "slow tier"]
     fn run_with_unbounded_queue_growth_is_unknown() {
         let scenario = "store = 'storm'\nworkload = 'register'\nnodes = 2\nseed = 1\ntime_limit = '60s'\n\
-                        operation_timeout = '1s'\noperations = 'at 0s client 0 read x'\nclimate.latency = '1s..2s'";
+                        operation_timeout = '1s'\noperations = 'at 0s client 0 read x'\nenvironment.latency = '1s..2s'";
         let scenario = toml::from_str(scenario).expect("a scenario");
         let run = run_scenario(&LoopKind::Storm, scenario, RecordOptions::NOTHING)
             .expect("the run completes");

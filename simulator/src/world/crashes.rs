@@ -1,6 +1,5 @@
 //! Records the crashes that no step of the schedule asked for.
 
-use rashomon_checker::internal::history::event::Event;
 use rashomon_harness::internal::facts::faults::DISCARDED_NOTHING;
 use rashomon_harness::internal::run::fault_log::{self, BACKGROUND_IDS, CRASH};
 use rashomon_harness::internal::text::figures::many;
@@ -34,9 +33,8 @@ impl<R: Replica, W> World<R, W> {
         let fault = BACKGROUND_IDS + self.stats.crashes;
         let lost_batches = self.stats.lost_batches - lost_before;
         self.nodes[node_index(id)].crash = Some(Crash { fault, cause, lost_batches });
-        // Histories have the first release's name for a power loss.
         let (kind, sentence) = match cause {
-            CrashCause::PowerLoss => ("unplug", format!("{id} lost power at a random time")),
+            CrashCause::PowerLoss => ("power-loss", format!("{id} lost power at a random time")),
             CrashCause::NoResource(reason) => (CRASH, format!("{id} stops because {reason}")),
         };
         self.crash_entries.push(fault_log::random_fault(fault, kind, id, &sentence));
@@ -54,11 +52,4 @@ impl<R: Replica, W> World<R, W> {
         };
         self.crash_entries.push(fault_log::healed(crash.fault, true, &observed));
     }
-}
-
-/// Returns `events` as a release that did not record the environment's crashes wrote them.
-pub fn without_environment_crashes(events: &[Event]) -> Vec<Event> {
-    let is_kept = |event: &&Event| fault_log::fault_id(event).is_none_or(|id| id <= BACKGROUND_IDS);
-    let kept = events.iter().filter(is_kept).zip(0..);
-    kept.map(|(event, index)| Event { index, ..event.clone() }).collect()
 }

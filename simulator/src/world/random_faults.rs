@@ -129,13 +129,13 @@ impl<R: Replica, W> World<R, W> {
         self.reschedule_timers(id);
         self.stats.clock_jumps += 1;
         self.stats.deadlines_jumped += skipped as u64;
-        let description = format!("the clock of {id} leaps {} ms ahead", by / MILLISECOND);
+        let description = format!("the clock of {id} jumps {} ms ahead", by / MILLISECOND);
         self.record_fault_start(id, RandomFault::ClockJump, 0, None, description);
         self.record_fault_end(
             id,
             RandomFault::ClockJump,
             skipped > 0,
-            format!("it leapt over {skipped} deadlines"),
+            format!("it jumped over {skipped} deadlines"),
         );
     }
 

@@ -8,6 +8,7 @@ use std::path::Path;
 use clap::Arg;
 use rashomon_campaign::internal::options;
 use rashomon_campaign::internal::runner::Failure;
+use rashomon_harness::internal::migrate;
 use rashomon_harness::internal::text::text_file;
 use toml::de::{DeTable, DeValue};
 
@@ -100,7 +101,7 @@ fn command_words(command: &DeValue<'_>) -> Option<Vec<String>> {
 fn to_arguments(key: &str, value: &DeValue<'_>) -> Option<Vec<String>> {
     let one = |text: &str| vec![format!("--{key}={text}")];
     Some(match value {
-        DeValue::String(text) => one(text),
+        DeValue::String(text) => one(&migrate::campaign::upgrade_option(key, text)),
         DeValue::Integer(number) => one(number.as_str()),
         DeValue::Float(number) => one(number.as_str()),
         DeValue::Boolean(true) => vec![format!("--{key}")],

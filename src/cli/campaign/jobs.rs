@@ -58,7 +58,9 @@ pub(super) fn expand_jobs(
         options.plan.nemesis.iter().map(|kinds| Some(kinds.as_str())).collect();
     nemeses.resize(nemeses.len().max(1), None);
     let mut simulated = |given: Option<_>| {
-        options.search_faults(given.unwrap_or_else(|| default_faults(arguments, &mut notes)), false)
+        let faults = given.unwrap_or_else(|| default_faults(arguments, &mut notes));
+        options.note_added_faults(faults);
+        faults
     };
     let faults: Vec<_> =
         nemeses.into_iter().map(|given| (given, options.sim.then(|| simulated(given)))).collect();

@@ -43,7 +43,7 @@ pub(in crate::cli) struct SpecArguments {
     map: Vec<Mapping>,
     /// Comma-separated guarantees to check instead of linearizability, or `all`. See `rashomon list
     /// guarantees`
-    #[arg(long, alias = "promises", value_name = "LIST", help_heading = "Guarantees")]
+    #[arg(long, value_name = "LIST", help_heading = "Guarantees")]
     guarantees: Option<Guarantees>,
     /// How the store orders the writes to a key: perfect (in real time), hybrid (by hybrid logical or
     /// Lamport clocks), unknown, or a maximum skew such as 50ms. Default: those of the run's plan;

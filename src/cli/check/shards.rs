@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use rashomon_checker::Spec;
 use rashomon_checker::history::Share;
+use rashomon_harness::internal::migrate::{self, Upgrade};
 use rashomon_harness::internal::search::campaign::plan::Shard;
 use serde::{Deserialize, Serialize};
 
@@ -92,6 +93,7 @@ fn check_shard(
 
 impl Work for ShardedCheckInput {
     const PREFIX: &str = "keys";
+    const UPGRADE: Upgrade = migrate::shards::upgrade_keys;
     type Summary = CheckedHistory;
 
     fn add(summary: &mut CheckedHistory, later: CheckedHistory) {

@@ -24,7 +24,7 @@ pub(crate) struct SnapshotArguments {
     #[arg(required = true, value_name = "RUN|URL")]
     cluster: Vec<String>,
     /// Time to wait for a complete snapshot
-    #[arg(long, alias = "patience", value_name = "TIME", default_value = "10s", value_parser = parse_duration)]
+    #[arg(long, value_name = "TIME", default_value = "10s", value_parser = parse_duration)]
     timeout: Duration,
     /// Print the snapshot as JSON on standard output
     #[arg(long, help_heading = "Output")]

@@ -226,24 +226,4 @@ mod tests {
             assert!(script.contains(&format!("-a \"{name}\"")), "{name}");
         }
     }
-
-    #[test]
-    fn renamed_flags_accept_their_old_names_without_listing_them() {
-        for (command, new, old, value) in [
-            ("test", "--binary", "--version", "bin/etcd"),
-            ("hunt", "--binary", "--version", "bin/etcd"),
-            ("runs", "--limit", "--most", "7"),
-            ("zoo", "--run-duration", "--run", "7s"),
-            ("snapshot runs/latest", "--timeout", "--patience", "7s"),
-        ] {
-            let parsed = |words: &[&str]| {
-                parse(command.split(' ').chain(words.iter().copied()).map(str::to_owned))
-            };
-            let arguments = |flag| format!("{:?}", parsed(&[flag, value]).expect(flag));
-            assert_eq!(arguments(old), arguments(new));
-            let help = parsed(&["--help"]).expect_err("help ends parsing").to_string();
-            let lists = |flag| help.split([' ', ']']).any(|word| word == flag);
-            assert!(lists(new) && !lists(old), "{help}");
-        }
-    }
 }

@@ -52,7 +52,6 @@ use progress::HuntProgress;
 
 /// Search a store for bugs, and find a short fault schedule that reproduces each
 #[derive(Clone, Debug, Args)]
-#[command(disable_version_flag = true, mut_arg("binary", |option| option.alias("version")))]
 #[command(mut_arg("workload", repeatable))]
 pub(super) struct HuntArguments {
     #[command(flatten)]

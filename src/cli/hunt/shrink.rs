@@ -86,5 +86,5 @@ fn read_live_results(run: &RunDir) -> Result<Results, Failure> {
     let path = run.results();
     let failed = |error: &dyn std::error::Error| format!("cannot read {}: {error}", path.display());
     let text = fs::read(&path).map_err(|error| failed(&error))?;
-    Ok(serde_json::from_slice(&text).map_err(|error| failed(&error))?)
+    Ok(Results::from_json(&text).map_err(|error| failed(&error))?)
 }

@@ -207,7 +207,7 @@ pub(super) fn page_of(directory: &Path) -> Result<Option<MergedPage>, Failure> {
 }
 
 /// Returns whether the summary that was saved in `directory` after the last run has no violation.
-/// That is the only trace of `--known` in the directories of earlier releases.
+/// If the known issues were not saved, that is the only trace of `--known`.
 fn ended_without_violation(directory: &Path) -> bool {
     let text = fs::read(directory.join("summary.json")).unwrap_or_default();
     serde_json::from_slice(&text).is_ok_and(|saved: Summary| saved.verdict != Ending::Violation)

@@ -83,9 +83,8 @@ fn report_comparison(directory: &Path, output: Option<&Path>) -> Result<Exit, Fa
     let own_page = directory.join(compare::PAGE_FILE);
     let file = PageFile::in_directory(own_page.clone(), output)?;
     let look = look();
-    if stored.has_random_settings() {
-        let why =
-            "an earlier release simulated these stores with random quorums, timeouts and clocks";
+    if stored.has_random_settings {
+        let why = "these stores were simulated with random quorums, timeouts and clocks";
         print_stderr!("warning: {why}; to measure their defaults, run `{}`", stored.reproduce);
     }
     let page = match stored.rebuild(directory) {

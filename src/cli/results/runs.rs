@@ -26,7 +26,7 @@ pub(crate) struct RunsArguments {
     #[arg(long, default_value = "runs", value_name = "DIR")]
     out: PathBuf,
     /// Maximum number of runs to list
-    #[arg(long, alias = "most", default_value_t = 30, value_name = "N")]
+    #[arg(long, default_value_t = 30, value_name = "N")]
     limit: usize,
     /// Print all matching runs as JSON on standard output
     #[arg(long)]

@@ -16,8 +16,6 @@ mod search;
 
 use clap::{ArgAction, Args, Id};
 use rashomon_campaign::internal::options::{Expectation, PlanOptions};
-use rashomon_stores::internal::raft::read::ReadMode;
-use rashomon_stores::internal::raft::settings::Election;
 use rashomon_systems::internal::registry;
 
 /// The store, workload, faults and limits of a run. A list has at most one item, unless the command
@@ -50,12 +48,6 @@ pub(super) struct RunOptions {
     /// Path to the database binary. Shorthand for the store setting program=PATH
     #[arg(long, value_name = "PATH", help_heading = "Store")]
     pub(super) binary: Option<String>,
-    /// Deprecated: use --store raft:reads=MODE
-    #[arg(long, hide = true)]
-    pub(super) reads: Option<ReadMode>,
-    /// Deprecated: use --store raft:election=MIN..MAX
-    #[arg(long, hide = true)]
-    pub(super) election: Option<Election>,
     #[command(flatten)]
     pub(super) plan: PlanOptions,
     /// Stop with an UNKNOWN verdict if the nodes and rashomon together use more memory than this,

@@ -74,8 +74,7 @@ impl RunOptions {
 
     /// Returns the store called `name`, with the options that are shorthand for its settings.
     fn store(&self, name: &str) -> Result<SelectedStore, Failure> {
-        let mut store =
-            name.parse::<SelectedStore>()?.with_raft_options(self.reads, self.election)?;
+        let mut store = name.parse::<SelectedStore>()?;
         if self.sim && parse_store(&store.to_string()).is_err() {
             let names: Vec<&str> = Store::ALL.iter().map(|store| store.name()).collect();
             let names = names.join(", ");

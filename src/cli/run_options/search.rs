@@ -17,22 +17,9 @@ use crate::cli::shared::system::SelectedStore;
 const DEFAULT_RATE: f64 = 100.0;
 
 impl RunOptions {
-    /// Returns the `--nemesis` of a search, given that it is `faults`, and notes what the user may not
-    /// expect of it. The options of the removed guided search, as in `is_guided`, select `swarm`.
-    pub(in crate::cli) fn search_faults<'a>(&self, faults: &'a str, is_guided: bool) -> &'a str {
-        let mut kinds =
-            if faults == "guided" { "all" } else { faults.trim_start_matches("guided:") };
-        if is_guided || kinds != faults {
-            // Swarm testing chooses among all kinds, and generates its own schedule.
-            if self.plan.schedule.is_none()
-                && kinds.parse() == Ok(FaultKinds(FaultKind::ALL.into()))
-            {
-                kinds = "swarm";
-            }
-            print_stderr!(
-                "note: the coverage-guided search has been removed; using --nemesis {kinds} instead, and ignoring any --corpus or --luck"
-            );
-        }
+    /// Says so if a search adds the faults of `--nemesis kinds` to a schedule, which the user may not
+    /// expect.
+    pub(in crate::cli) fn note_added_faults(&self, kinds: &str) {
         if self.plan.schedule.is_some()
             && kinds.parse().is_ok_and(|kinds: FaultKinds| !kinds.0.is_empty())
         {
@@ -40,7 +27,6 @@ impl RunOptions {
                 "note: the schedule replaces the partitions, kills and membership changes of --nemesis {kinds}, whose other faults are added to it; for the schedule alone, use --nemesis none"
             );
         }
-        kinds
     }
 
     /// Returns the settings of a search in `store`. `faults` takes the place of `--nemesis`.

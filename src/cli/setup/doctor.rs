@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use clap::{Args, ValueEnum};
-use rashomon_nemesis::internal::language::verbs::to_current;
 use rashomon_report::internal::document::styled::Styled;
 use rashomon_report::internal::document::terminal::to_styled;
 use rashomon_report::internal::document::{Block, Row};
@@ -137,11 +136,7 @@ fn format_diagnosis(diagnosis: &Diagnosis, store: Option<&SelectedStore>) -> Sty
         vec![Block::line(format!("{system}{kernel} on {architecture}, as {user}; {tried}"))];
     for area in findings.chunk_by(|one, next| one.area == next.area) {
         let labels = area.iter().map(|finding| {
-            format!(
-                "  {}  {} ",
-                if finding.can { "yes" } else { "no " },
-                to_current(&finding.faults)
-            )
+            format!("  {}  {} ", if finding.can { "yes" } else { "no " }, finding.faults)
         });
         let widths = labels.clone().map(|label| label.len() + 1);
         let label_width = widths.max().unwrap_or(0).min(MAX_LABEL_WIDTH);

@@ -9,7 +9,6 @@ use rashomon_harness::plan::WorkloadName;
 use rashomon_nemesis::FaultKind;
 use rashomon_report::internal::document::look::Detail;
 use rashomon_stores::internal::catalogue::{Mutant, Store};
-use rashomon_stores::internal::raft::read::ReadMode;
 use rashomon_systems::internal::registry::{self, ALL, SystemEntry};
 
 use crate::cli::{look, print, print_json};
@@ -46,9 +45,6 @@ enum Category {
     /// Bugs that --bug can plant in the built-in stores, and harmless changes (controls) that check
     /// for false positives. --verbose adds their symptoms and triggers
     Bugs,
-    /// Values of Raft's `reads` setting
-    #[value(hide = true)]
-    Reads,
 }
 
 pub(crate) fn run(arguments: &ListArguments) -> Exit {
@@ -97,7 +93,6 @@ fn names_in_category(category: Category) -> Vec<(String, String)> {
                 .flat_map(|&store| store.mutants().map(move |bug| describe(store, bug)))
                 .collect()
         }
-        Category::Reads => ReadMode::ALL.map(|mode| pair(mode.name(), "")).into(),
         Category::Stores => {
             let describe = |system: &SystemEntry| {
                 let settings = match system.settings {

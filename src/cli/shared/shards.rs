@@ -9,6 +9,7 @@ use std::{fmt, fs};
 use rashomon_campaign::internal::output::OutputKind;
 use rashomon_checker::internal::common::sort;
 use rashomon_checker::internal::verdict::finding::Finding;
+use rashomon_harness::internal::migrate::{self, Upgrade};
 use rashomon_harness::internal::run_files::run_dir::create_output_directory;
 use rashomon_harness::internal::run_files::version::Versioned;
 use rashomon_harness::internal::search::campaign::plan::Shard;
@@ -52,6 +53,8 @@ pub(crate) fn merge<M: Mergeable>(directories: &[PathBuf]) -> Fallible<Option<M>
 pub(crate) trait Work: PartialEq + fmt::Display + Serialize + DeserializeOwned {
     /// File name prefix of the results.
     const PREFIX: &str;
+    /// Converts a stored result to the current format.
+    const UPGRADE: Upgrade;
     /// The result of a shard.
     type Summary: Serialize + DeserializeOwned;
 
@@ -118,7 +121,7 @@ impl<W: Work> Mergeable for ShardResult<W> {
                 format!("{} is not a valid shard result: {error}", path.display())
             };
             let text = fs::read(path).map_err(|error| failed(&error))?;
-            Ok(serde_json::from_slice(&text).map_err(|error| failed(&error))?)
+            Ok(migrate::from_json(&text, W::UPGRADE).map_err(|error| failed(&error))?)
         };
         paths.iter().map(read).collect()
     }

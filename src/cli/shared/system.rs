@@ -9,8 +9,6 @@ use rashomon_harness::internal::plan::request;
 use rashomon_harness::internal::text::text_file::is_toml;
 use rashomon_harness::system::{Profile, System, Unsuitable};
 use rashomon_stores::internal::catalogue::Store;
-use rashomon_stores::internal::raft::read::ReadMode;
-use rashomon_stores::internal::raft::settings::Election;
 use rashomon_systems::internal::registry::{self, UnknownSystem};
 use rashomon_systems::internal::store_file;
 
@@ -100,28 +98,6 @@ impl SelectedStore {
         let name = self.0.name();
         let separator = if name.contains(':') { ',' } else { ':' };
         format!("{name}{separator}{setting}").parse()
-    }
-
-    /// Returns the store with the settings equivalent to the deprecated flags `--reads` and
-    /// `--election`.
-    pub(crate) fn with_raft_options(
-        &self,
-        reads: Option<ReadMode>,
-        election: Option<Election>,
-    ) -> Result<Self, String> {
-        // Earlier releases accepted the default read mode for every store. It matters only where a
-        // seed could choose another.
-        let reads = reads.filter(|mode| *mode != ReadMode::default() || self.1 == "raft");
-        let reads = reads.map(|mode| ("reads", mode.to_string()));
-        let election = election.map(|range| ("election", range.to_string()));
-        reads.into_iter().chain(election).try_fold(self.clone(), |store, (name, value)| {
-            if self.0.name().contains(&format!("{name}=")) {
-                return Err(format!(
-                    "--{name}: the store {self} already has the setting `{name}`; remove the option or the setting"
-                ));
-            }
-            store.with_setting(&format!("{name}={value}")).map_err(|error| format!("--{name}: {error}"))
-        })
     }
 
     /// Checks that `bug`, if given, can be planted in this store.

@@ -6,9 +6,9 @@ use std::path::Path;
 use std::time::SystemTime;
 
 use rashomon_checker::VerdictKind;
+use rashomon_harness::internal::migrate::{self, Upgrade};
 use rashomon_harness::internal::search::campaign::plan::Shard;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_nemesis::internal::language::verbs;
 use rashomon_report::internal::summary::SummaryView;
 use rashomon_simulator::Settings;
 use serde::{Deserialize, Serialize};
@@ -21,22 +21,12 @@ use crate::exit::Exit;
 const WHOLE_RESULT_NAME: &str = "sim-seeds";
 
 /// The full seed range and the settings that all shards share.
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub(in crate::cli) struct ShardedSeeds {
     /// The command that runs seed 0, which includes every setting.
     command: String,
     first: u64,
     last: u64,
-}
-
-/// Treats old and new spellings of fault names in the command as equal, so that shards written by
-/// an earlier release can be merged.
-impl PartialEq for ShardedSeeds {
-    fn eq(&self, other: &ShardedSeeds) -> bool {
-        let key =
-            |seeds: &ShardedSeeds| (verbs::to_current(&seeds.command), seeds.first, seeds.last);
-        key(self) == key(other)
-    }
 }
 
 impl fmt::Display for ShardedSeeds {
@@ -87,6 +77,7 @@ impl ShardedSeeds {
 
 impl Work for ShardedSeeds {
     const PREFIX: &str = "seeds";
+    const UPGRADE: Upgrade = migrate::shards::upgrade_seeds;
     type Summary = Summary;
 
     fn add(summary: &mut Summary, later: Summary) {

@@ -11,7 +11,6 @@ use rashomon_harness::internal::search::campaign::survey::{Survey, SurveyedKind}
 use rashomon_harness::internal::text::figures::{count, many};
 use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_nemesis::internal::language::verbs;
 use rashomon_report::internal::document::terminal::to_plain_text;
 use rashomon_report::internal::document::{Block, Row};
 use rashomon_report::internal::summary::SummaryView;
@@ -46,7 +45,7 @@ pub(in crate::cli) struct Summary {
     /// The command that replays the lowest violating seed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     replay: Option<String>,
-    /// The kinds of violation and the warnings. Shards of earlier releases have none.
+    /// The kinds of violation and the warnings. A stored shard may lack them.
     #[serde(flatten)]
     survey: Survey,
 }
@@ -97,7 +96,7 @@ fn overall_verdict(coverage: &Coverage) -> VerdictKind {
 
 /// Describes `scenario` in a few lines.
 pub(super) fn describe_scenario(scenario: &Scenario) -> String {
-    let Scenario { seed, nodes, climate, store, workload, sessionless, .. } = scenario;
+    let Scenario { seed, nodes, environment, store, workload, sessionless, .. } = scenario;
     let operations = &scenario.operations;
     let values = format!("{:?}", scenario.values).to_lowercase();
     let limits = if scenario.small_limits { "small" } else { "default" };
@@ -112,7 +111,7 @@ pub(super) fn describe_scenario(scenario: &Scenario) -> String {
         Row::text("scenario", size),
         Row::text("store", format!("{store} with {limits} limits")),
         Row::text("clients", clients),
-        Row::text("conditions", climate.to_string()),
+        Row::text("conditions", environment.to_string()),
         Row::lines("fault mix", scenario.mixture.as_ref().map(ToString::to_string)),
     ])])
 }
@@ -184,8 +183,8 @@ fn kind_entry(kind: &SurveyedKind, coverage: &Coverage) -> Entry {
     }
 }
 
-/// Describes the first violation, with its counterexample and its cause. Shards of earlier releases
-/// do not have its `kind`.
+/// Describes the first violation, with its counterexample and its cause. A stored shard may lack
+/// its `kind`.
 fn first_entry(results: &Results, kind: Option<&SurveyedKind>, coverage: &Coverage) -> Entry {
     let mut facts = vec![Fact::example(format!("seed {}: {}", results.plan.seed, results.why))];
     // A run that violates an invariant may also have an anomaly that the store allows.
@@ -226,14 +225,8 @@ fn outcome_rows(coverage: &Coverage) -> Vec<Row> {
 
 /// Returns the faults, and what they did to messages and nodes.
 fn fault_rows(coverage: &Coverage) -> [Row; 4] {
-    let Coverage { seeds, overlapping, traffic, hardship, .. } = coverage;
-    // Count the old and new names of a fault together, such as `leap` and `clock-jump`.
-    let mut by_verb = BTreeMap::new();
-    for (kind, (injected, effective)) in &coverage.faults {
-        let (all_injected, all_effective) = by_verb.entry(verbs::current(kind)).or_insert((0, 0));
-        *all_injected += *injected;
-        *all_effective += *effective;
-    }
+    let Coverage { seeds, overlapping, traffic, fault_stats, .. } = coverage;
+    let mut by_verb = coverage.faults.clone();
     let unfinished = by_verb.remove(SEQUENCE).map(|(count, _)| {
         format!("unfinished in {count} of {seeds} seeds; use a longer --time-limit")
     });
@@ -254,12 +247,12 @@ fn fault_rows(coverage: &Coverage) -> [Row; 4] {
     let nodes = format!(
         "{} crashes, {} of which lost unsynced data ({} batches), {} after disk failures; {} nodes \
          lost to bit rot; {} pauses",
-        hardship.crashes,
-        hardship.crashes_with_loss,
-        hardship.lost_batches,
-        hardship.disk_failures,
-        hardship.lost_nodes,
-        hardship.pauses
+        fault_stats.crashes,
+        fault_stats.crashes_with_loss,
+        fault_stats.lost_batches,
+        fault_stats.disk_failures,
+        fault_stats.lost_nodes,
+        fault_stats.pauses
     );
     [
         Row::text("faults", format!("{faults}; {overlapping} operations overlapped a fault")),

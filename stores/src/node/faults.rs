@@ -6,16 +6,16 @@
 //!
 //! | line | effect |
 //! |---|---|
-//! | `leap NS` | the clock jumps forward by NS nanoseconds |
+//! | `clock-jump NS` | the clock jumps forward by NS nanoseconds |
 //! | `rewind NS` | the wall clock jumps back by NS nanoseconds |
 //! | `rate PERCENT` | the clock runs at PERCENT % of real time |
-//! | `strobe NS` | the clock alternates between 190 % and 10 %, for NS nanoseconds each |
+//! | `clock-strobe NS` | the clock alternates between 190 % and 10 %, for NS nanoseconds each |
 //! | `stall NS` | every write takes NS nanoseconds longer to become durable |
-//! | `fill` | the disk is full: the next write fails, and the node stops |
-//! | `balk SEED` | the next fsync fails, and the node stops |
+//! | `full-disk` | the disk is full: the next write fails, and the node stops |
+//! | `fsync-failure SEED` | the next fsync fails, and the node stops |
 //! | `room` | clears a full disk and a pending fsync failure |
 //! | `meet N ADDRESS` | sets the address of the new node N |
-//! | `unplug SEED` | power loss: some or all unsynced writes are lost, as chosen by the seed |
+//! | `power-loss SEED` | power loss: some or all unsynced writes are lost, as chosen by the seed |
 //!
 //! The clock that drives timers and leases always stays monotonic.
 
@@ -36,21 +36,21 @@ use crate::replica::{NodeId, Time};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NodeFault {
     /// The clock jumps forward.
-    Leap(Duration),
+    ClockJump(Duration),
     /// The clock runs at this percentage of real time.
     Rate(u32),
     /// The clock alternates between running fast and running slow. The value is the length of each
     /// phase, at least one microsecond.
-    Strobe(Duration),
+    ClockStrobe(Duration),
     /// Writes take this much longer to become durable.
     Stall(Duration),
     /// Marks the disk as full (`true`) or as having free space (`false`). Both also cancel a
     /// pending fsync failure.
     Full(bool),
     /// The next fsync fails; the seed selects which unsynced writes are lost.
-    Balk(u64),
+    FsyncFailure(u64),
     /// Power loss; the seed selects which unsynced writes are lost.
-    Unplug(u64),
+    PowerLoss(u64),
     /// Tells the node the address of a newly added peer. This is not a fault, but arrives through
     /// the same input.
     Meet(NodeId, SocketAddr),
@@ -59,8 +59,8 @@ pub enum NodeFault {
 /// Error from parsing a [`NodeFault`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "invalid node fault {0:?}: use `leap NS`, `rate PERCENT`, `strobe NS`, `stall NS`, `fill`, \
-     `balk SEED`, `room`, `unplug SEED` or `meet N ADDRESS`"
+    "invalid node fault {0:?}: use `clock-jump NS`, `rate PERCENT`, `clock-strobe NS`, `stall NS`, `full-disk`, \
+     `fsync-failure SEED`, `room`, `power-loss SEED` or `meet N ADDRESS`"
 )]
 pub struct ParseNodeFaultError(String);
 
@@ -72,10 +72,10 @@ impl FromStr for NodeFault {
         let (verb, number) = line.split_once(' ').unwrap_or((line, ""));
         let nanoseconds = || number.parse().map(Duration::from_nanos).map_err(|_| invalid());
         match (verb, number) {
-            ("leap", _) => Ok(NodeFault::Leap(nanoseconds()?)),
+            ("clock-jump", _) => Ok(NodeFault::ClockJump(nanoseconds()?)),
             ("stall", _) => Ok(NodeFault::Stall(nanoseconds()?)),
-            ("strobe", _) => match nanoseconds()? {
-                phase if phase >= Duration::from_micros(1) => Ok(NodeFault::Strobe(phase)),
+            ("clock-strobe", _) => match nanoseconds()? {
+                phase if phase >= Duration::from_micros(1) => Ok(NodeFault::ClockStrobe(phase)),
                 _ => Err(invalid()),
             },
             ("rate", _) => match number.parse() {
@@ -87,9 +87,11 @@ impl FromStr for NodeFault {
                 let node = NodeId(node.parse().map_err(|_| invalid())?);
                 Ok(NodeFault::Meet(node, address.parse().map_err(|_| invalid())?))
             }
-            ("balk", seed) => seed.parse().map(NodeFault::Balk).map_err(|_| invalid()),
-            ("unplug", seed) => seed.parse().map(NodeFault::Unplug).map_err(|_| invalid()),
-            ("fill", "") => Ok(NodeFault::Full(true)),
+            ("fsync-failure", seed) => {
+                seed.parse().map(NodeFault::FsyncFailure).map_err(|_| invalid())
+            }
+            ("power-loss", seed) => seed.parse().map(NodeFault::PowerLoss).map_err(|_| invalid()),
+            ("full-disk", "") => Ok(NodeFault::Full(true)),
             ("room", "") => Ok(NodeFault::Full(false)),
             _ => Err(invalid()),
         }
@@ -241,9 +243,9 @@ impl ClockState {
     fn apply_clock_fault(&mut self, at: Instant, fault: NodeFault) {
         *self = ClockState { at, time: self.time_at(at), clock_rate: self.clock_rate };
         match fault {
-            NodeFault::Leap(by) => self.time += by,
+            NodeFault::ClockJump(by) => self.time += by,
             NodeFault::Rate(rate) => self.clock_rate = ClockRate::Constant(rate),
-            NodeFault::Strobe(phase) => {
+            NodeFault::ClockStrobe(phase) => {
                 self.clock_rate =
                     ClockRate::Strobe(u64::try_from(phase.as_nanos()).unwrap_or(u64::MAX / 4));
             }
@@ -277,11 +279,11 @@ impl Default for NodeFaults {
 }
 
 impl NodeFaults {
-    /// Injects a fault. After [`NodeFault::Unplug`], unsynced writes are lost and no further write
+    /// Injects a fault. After [`NodeFault::PowerLoss`], unsynced writes are lost and no further write
     /// becomes durable; the process must then exit immediately.
     pub fn inject(&self, fault: NodeFault) {
         match fault {
-            NodeFault::Leap(_) | NodeFault::Rate(_) | NodeFault::Strobe(_) => {
+            NodeFault::ClockJump(_) | NodeFault::Rate(_) | NodeFault::ClockStrobe(_) => {
                 self.clock.send_modify(|state| state.apply_clock_fault(Instant::now(), fault));
             }
             NodeFault::Stall(by) => {
@@ -292,8 +294,8 @@ impl NodeFaults {
                 self.disk.full.store(full, Ordering::Relaxed);
                 self.disk.set_sync_failure(None);
             }
-            NodeFault::Balk(seed) => self.disk.set_sync_failure(Some(seed)),
-            NodeFault::Unplug(seed) => self.disk.lose_power(seed),
+            NodeFault::FsyncFailure(seed) => self.disk.set_sync_failure(Some(seed)),
+            NodeFault::PowerLoss(seed) => self.disk.lose_power(seed),
             NodeFault::Meet(node, address) => self.added_peers.insert(node, address),
         }
     }
@@ -344,28 +346,28 @@ mod tests {
     fn parses_fault_lines_and_rejects_invalid_ones() {
         let ns = Duration::from_nanos;
         for (line, fault) in [
-            ("leap 3000000000", NodeFault::Leap(ns(3_000_000_000))),
+            ("clock-jump 3000000000", NodeFault::ClockJump(ns(3_000_000_000))),
             ("rate 150", NodeFault::Rate(150)),
-            ("strobe 200000000", NodeFault::Strobe(ns(200_000_000))),
+            ("clock-strobe 200000000", NodeFault::ClockStrobe(ns(200_000_000))),
             ("stall 7", NodeFault::Stall(ns(7))),
-            ("fill", NodeFault::Full(true)),
+            ("full-disk", NodeFault::Full(true)),
             ("room", NodeFault::Full(false)),
-            ("balk 3", NodeFault::Balk(3)),
-            ("unplug 18446744073709551615", NodeFault::Unplug(u64::MAX)),
+            ("fsync-failure 3", NodeFault::FsyncFailure(3)),
+            ("power-loss 18446744073709551615", NodeFault::PowerLoss(u64::MAX)),
             ("meet 6 127.0.0.1:4006", NodeFault::Meet(NodeId(6), ([127, 0, 0, 1], 4006).into())),
         ] {
             assert_eq!(line.parse(), Ok(fault));
         }
         for line in [
             "",
-            "leap",
-            "leap -1",
-            "leap 1 2",
+            "clock-jump",
+            "clock-jump -1",
+            "clock-jump 1 2",
             "rate 0",
             "rate 1001",
-            "strobe 0",
-            "fill now",
-            "unplug",
+            "clock-strobe 0",
+            "full-disk now",
+            "power-loss",
             "meet 6",
             "meet 6 here",
             "sleep 1",
@@ -384,14 +386,14 @@ mod tests {
             assert_eq!(state.time_at(at), time * second, "before {fault:?}");
             state.apply_clock_fault(at, fault);
         };
-        check_and_apply(&mut state, 1, 101, NodeFault::Leap(5 * second));
+        check_and_apply(&mut state, 1, 101, NodeFault::ClockJump(5 * second));
         check_and_apply(&mut state, 1, 106, NodeFault::Rate(200));
         check_and_apply(&mut state, 2, 108, NodeFault::Rate(25));
         check_and_apply(&mut state, 6, 109, NodeFault::Rate(100));
         check_and_apply(&mut state, 7, 110, NodeFault::Full(true));
-        check_and_apply(&mut state, 8, 111, NodeFault::Strobe(5 * second));
+        check_and_apply(&mut state, 8, 111, NodeFault::ClockStrobe(5 * second));
         // One strobe period is five seconds fast and five seconds slow.
-        check_and_apply(&mut state, 18, 121, NodeFault::Strobe(10 * second));
+        check_and_apply(&mut state, 18, 121, NodeFault::ClockStrobe(10 * second));
         check_and_apply(&mut state, 28, 140, NodeFault::Rate(100));
     }
 
@@ -417,7 +419,7 @@ mod tests {
         let faults = NodeFaults::default();
         let mut clock = faults.clock();
         let before = clock.now();
-        faults.inject(NodeFault::Leap(Duration::from_secs(3600)));
+        faults.inject(NodeFault::ClockJump(Duration::from_secs(3600)));
         clock.changed().await;
         assert!(clock.now() >= before + Duration::from_secs(3600));
     }

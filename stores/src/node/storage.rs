@@ -604,7 +604,7 @@ mod tests {
                 }
                 std::thread::sleep(Duration::from_micros(seed * 7));
             }
-            faults.inject(NodeFault::Unplug(seed));
+            faults.inject(NodeFault::PowerLoss(seed));
             drop(storage);
             while let Some(Ok(report)) = reports.blocking_recv() {
                 durable = report;
@@ -726,7 +726,7 @@ mod tests {
             std::thread::scope(|scope| {
                 scope.spawn(|| drop(read_int_keyed_records(directory.path(), faults.disk.clone())));
                 std::thread::sleep(Duration::from_millis(seed * seed));
-                faults.inject(NodeFault::Unplug(seed));
+                faults.inject(NodeFault::PowerLoss(seed));
             });
             for _ in 0..2 {
                 assert_eq!(

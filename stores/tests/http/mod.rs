@@ -703,7 +703,7 @@ async fn clock_jump_affects_only_the_target_node() {
     let ahead = async |cluster: &Cluster| clock_of(cluster, N1).await - clock_of(&other, N1).await;
     let before = ahead(&cluster).await;
     assert!(before.abs() < 20.0, "both clocks start at wall-clock time: {before}");
-    cluster.node(N1).faults().inject(NodeFault::Leap(Duration::from_secs(3_600)));
+    cluster.node(N1).faults().inject(NodeFault::ClockJump(Duration::from_secs(3_600)));
     let after = ahead(&cluster).await;
     assert!((3_580.0..3_620.0).contains(&(after - before)), "{before} {after}");
 }

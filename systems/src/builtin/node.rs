@@ -86,7 +86,7 @@ async fn inject_faults_from_stdin(faults: NodeFaults) {
             Ok(fault) => {
                 tracing::info!("fault: {line}");
                 faults.inject(fault);
-                if let NodeFault::Unplug(_) = fault {
+                if let NodeFault::PowerLoss(_) = fault {
                     // A power loss leaves no time for a clean shutdown.
                     std::process::exit(POWER_LOSS_EXIT_CODE);
                 }

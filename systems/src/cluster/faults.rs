@@ -203,7 +203,7 @@ impl<W: Network> FaultTracker<W> {
     /// Returns `false` if `action` fills a disk on which an unmodified binary keeps no files.
     fn can_notice(&self, action: &Action, node: Node) -> bool {
         W::HEARD
-            || !matches!(action, Action::Node(NodeFault::Fill, _))
+            || !matches!(action, Action::Node(NodeFault::FullDisk, _))
             || self.injector.has_data_files(node)
     }
 
@@ -284,7 +284,7 @@ mod tests {
         let links = Links::open([]).await.expect("no ports are needed");
         let mut faults =
             FaultTracker::new(Injector::new(links, []), Monitor::new(Rules::default()));
-        let action = "leap n1 by 1s".parse().expect("an action");
+        let action = "clock-jump n1 by 1s".parse().expect("an action");
         let mut skip =
             |error: InjectError| faults.skip_if_unsupported(&action, error, (Some(1), &[]));
         let aarch64 =

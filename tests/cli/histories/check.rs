@@ -395,8 +395,6 @@ fn weaker_guarantees_can_be_checked_instead_of_linearizability() {
     let check = dir.rashomon(&["check", "--guarantees", "convergence", "own.jsonl"]);
     assert_eq!(check.code(), Some(3), "{}", check.full_output());
     assert!(check.stdout.contains("no final reads"), "{}", check.full_output());
-    let old = dir.rashomon(&["check", "--promises", "convergence", "own.jsonl"]);
-    assert_eq!((old.code(), old.stdout.is_empty()), (Some(3), false), "{}", old.full_output());
     let check = dir.rashomon(&["check", "--guarantees", "speed", "own.jsonl"]);
     assert_eq!(check.code(), Some(2), "{}", check.full_output());
     assert!(check.stderr.contains("unknown guarantee `speed`"), "{}", check.full_output());

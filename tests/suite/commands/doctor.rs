@@ -28,8 +28,8 @@ fn doctor_probes_faults_and_explains_unavailable_ones() {
     let finished = dir.rashomon(&["doctor", "--json"]);
     let findings = findings(&finished);
     for (area, faults) in [
-        ("links", "cut, hold, slow, lose, limit, reset, strand"),
-        ("processes", "kill, stop, pause, throttle"),
+        ("links", "cut, hold, slow, lose, limit, reset, half-open"),
+        ("processes", "kill, stop, pause, slow-cpu"),
     ] {
         assert_eq!(
             find_finding(&findings, area, faults)["can"],
@@ -38,9 +38,9 @@ fn doctor_probes_faults_and_explains_unavailable_ones() {
             finished.full_output()
         );
     }
-    // Schedules support only two clock faults for external binaries: jumps (`leap`) and drift.
+    // Schedules support only two clock faults for external binaries: jumps and drift.
     #[cfg(target_os = "linux")]
-    find_finding(&findings, "clocks", "leap, drift");
+    find_finding(&findings, "clocks", "clock-jump, clock-drift");
     if findings.iter().any(|finding| finding["area"] == "hosts" && finding["faults"] == "cut") {
         find_finding(&findings, "hosts", "commands");
     }

@@ -316,9 +316,9 @@ fn a_schedule_file_injects_pause_clock_disk_and_link_faults() {
     dir.write(
         "faults.txt",
         "# Each is seen in the history, and undone.\n\
-         at 1s pause random 1\nat 2s resume\nat 2.2s leap everyone by 3s\n\
-         at 2.5s drift minority at 400%\nat 3.4s steady\nat 3.6s stall leader by 60ms for 0.6s\n\
-         at 4.4s fill random 1\nat 6.4s clear\n\
+         at 1s pause random 1\nat 2s resume\nat 2.2s clock-jump everyone by 3s\n\
+         at 2.5s clock-drift minority at 400%\nat 3.4s steady\nat 3.6s stall leader by 60ms for 0.6s\n\
+         at 4.4s full-disk random 1\nat 6.4s clear\n\
          at 6.5s slow leader | rest by 30ms\nat 7.5s heal\n",
     );
     let run = dir.rashomon(&[
@@ -345,10 +345,10 @@ fn a_schedule_file_injects_pause_clock_disk_and_link_faults() {
     };
     for (kind, observed) in [
         ("pause", "was paused for "),
-        ("leap", "clocks of n1, n2, n3 jump ahead by 3s; "),
-        ("drift", "runs at normal speed"),
+        ("clock-jump", "clocks of n1, n2, n3 jump ahead by 3s; "),
+        ("clock-drift", "runs at normal speed"),
         ("stall", "disk works normally"),
-        ("fill", " full; "),
+        ("full-disk", " full; "),
         ("slow", "had lost or delayed messages"),
     ] {
         let fault = of_kind(kind);
@@ -364,16 +364,16 @@ fn a_schedule_file_injects_pause_clock_disk_and_link_faults() {
         fs::read_to_string(dir.latest_run().join(format!("nodes/n{node}/log"))).expect("a log")
     };
     let all: String = (1..=3).map(log).collect();
-    assert!(all.matches("fault: leap 3000000000").count() >= 3, "{all}");
+    assert!(all.matches("fault: clock-jump 3000000000").count() >= 3, "{all}");
     assert!(all.contains("the disk is full"), "{all}");
     // The command that reproduces the run includes the schedule.
     let again = results["reproduce"].as_str().expect("a command");
     assert!(again.contains("--schedule 'seed 0; at 1s pause random 1; "), "{again}");
     for (steps, words) in [
         ("faults.tx", "cannot read the file faults.tx"),
-        ("at 1s leap leader", "expected `by` and a time"),
-        ("at 1s drift leader at 0%", "a percentage from `1%`"),
-        ("at 1s drift leader at 5", "a percentage from `1%`"),
+        ("at 1s clock-jump leader", "expected `by` and a time"),
+        ("at 1s clock-drift leader at 0%", "a percentage from `1%`"),
+        ("at 1s clock-drift leader at 5", "a percentage from `1%`"),
         ("at 99s resume", "after the time limit"),
     ] {
         let run = dir.rashomon(&["test", "--schedule", steps]);
@@ -395,9 +395,9 @@ fn resolved_faults(history: &std::path::Path) -> Vec<String> {
 fn a_schedule_resolves_identically_in_live_and_simulated_runs() {
     let dir = TestDir::new();
     let steps = "seed 9\nat 0.5s kill random 1\nat 0.9s restart\nat 1s cut minority | rest\n\
-                 at 1.4s heal\nat 1.5s pause random 2\nat 1.8s resume\nat 2s drift random 1 at 200%\n\
+                 at 1.4s heal\nat 1.5s pause random 2\nat 1.8s resume\nat 2s clock-drift random 1 at 200%\n\
                  at 2.2s slow random 1 -> rest by 5ms\nat 2.6s heal\nat 2.6s steady\n\
-                 at 2.8s kill random 2\nat 2.9s leap random 1 by 1s\nat 3s restart random 1\n";
+                 at 2.8s kill random 2\nat 2.9s clock-jump random 1 by 1s\nat 3s restart random 1\n";
     dir.write("faults.txt", steps);
     let common = ["--nodes", "5", "--seed", "9", "--time-limit", "6s", "--schedule", "faults.txt"];
     let live = dir.rashomon(&[&["test"], &common[..]].concat());

@@ -29,7 +29,7 @@ fn rashomon(dir: &TestDir, line: &str) -> CommandOutput {
 
 /// Returns the options of a run that any command lists.
 fn run_options() -> BTreeSet<String> {
-    let mut options = BTreeSet::from(["--reads", "--election"].map(str::to_owned));
+    let mut options = BTreeSet::new();
     for command in ["test", "campaign", "compare", "hunt", "sim"] {
         let mut heading = "";
         for line in rashomon(&TestDir::new(), &format!("{command} --help")).stdout.lines() {
@@ -54,8 +54,6 @@ fn sample_value(option: &str) -> &'static str {
         "--expect" => "convergence",
         "--clocks" => "hybrid",
         "--client" | "--config" | "--binary" | "--commands" | "--unavailable" => "missing",
-        "--reads" => "local",
-        "--election" => "700ms..900ms",
         "--workload" | "--model" => "set",
         "--concurrency" | "--seed" => "7",
         "--seeds" => "7..8",
@@ -233,7 +231,7 @@ fn a_setting_that_names_the_default_keeps_a_seed_from_choosing_another() {
     rashomon(&dir, &format!("campaign --sim --store raft:reads=read-index {options}"));
     let records = files_named(dir.path(), "runs.jsonl").concat();
     assert_eq!(records.matches(r#""evidence":{"store":"raft","#).count(), 10, "{records}");
-    let run = rashomon(&dir, &format!("sim --reads read-index --seed 1 {options}"));
+    let run = rashomon(&dir, &format!("sim --store raft:reads=read-index --seed 1 {options}"));
     assert!(run.stdout.contains("raft, seed 1"), "{}", run.stdout);
     let run = rashomon(&dir, &format!("sim --expect linearizable {options}"));
     assert!(run.stderr.contains("--expect needs a --workload"), "{}", run.full_output());

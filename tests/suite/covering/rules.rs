@@ -2,7 +2,6 @@
 
 use std::fs;
 
-use rashomon_nemesis::internal::language::verbs;
 use serde_json::Value;
 
 use super::array::Cell;
@@ -276,8 +275,7 @@ fn has_only_effective_faults(run: &Run) -> bool {
 fn own_faults<'a>(cell: &Cell, results: &'a Value) -> Vec<&'a Value> {
     let faults = results["coverage"]["faults"].as_array().into_iter().flatten();
     let fault = cell.fault();
-    let is_own =
-        |it: &&Value| it["kind"] == verbs::original(fault.verb) || it["kind"] == fault.name;
+    let is_own = |it: &&Value| it["kind"] == fault.verb || it["kind"] == fault.name;
     // Saving a copy only prepares a rollback, so it never takes effect.
     faults.filter(is_own).filter(|it| it["kind"] != "save").collect()
 }

@@ -24,7 +24,7 @@ fn assert_actions_succeed_in(dir: &TestDir, store: &str, actions: &[&str], argum
     let entries: Vec<Value> =
         history.lines().filter_map(|it| serde_json::from_str(it).ok()).collect();
     let succeeded = |fault: &Value| {
-        entries.iter().any(|it| it["f"] == "bite" && it["value"]["fault"] == *fault)
+        entries.iter().any(|it| it["f"] == "took-effect" && it["value"]["fault"] == *fault)
     };
     for action in actions {
         let sentence = format!("{action} on n1");

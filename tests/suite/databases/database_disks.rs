@@ -20,19 +20,19 @@ fn assert_no_acknowledged_write_is_lost(store: &str, schedule: &str) {
 #[test]
 #[ignore = "slow tier"]
 fn etcd_survives_a_power_loss_on_all_nodes() {
-    assert_no_acknowledged_write_is_lost("etcd", "at 2s unplug everyone; at 3s restart");
+    assert_no_acknowledged_write_is_lost("etcd", "at 2s power-loss everyone; at 3s restart");
 }
 
 /// PostgreSQL requires an empty data directory, and syncs before it acknowledges.
 #[test]
 #[ignore = "slow tier"]
 fn postgresql_survives_a_power_loss() {
-    assert_no_acknowledged_write_is_lost("postgres", "at 2s unplug everyone; at 3s restart");
+    assert_no_acknowledged_write_is_lost("postgres", "at 2s power-loss everyone; at 3s restart");
 }
 
 /// Most nodes exit when the disk is full, and are restarted once there is space.
 #[test]
 #[ignore = "slow tier"]
 fn etcd_survives_full_disks() {
-    assert_no_acknowledged_write_is_lost("etcd", "at 1s fill everyone; at 3s clear");
+    assert_no_acknowledged_write_is_lost("etcd", "at 1s full-disk everyone; at 3s clear");
 }

@@ -16,7 +16,7 @@ fn etcd_is_linearizable_under_partitions_kills_pauses_and_clock_drift() {
     let schedule = "then wait 1s; then cut leader | rest; then wait 2s; then heal; then wait 1s; \
                     then kill leader; then wait 1s; then restart; then wait 1s; \
                     then pause random 1; then wait 1s; then resume; \
-                    then drift leader at 150%; then wait 1s; then steady";
+                    then clock-drift leader at 150%; then wait 1s; then steady";
     // On a busy machine each step can take seconds, so the run is much longer than its waits.
     let options = ["--nodes", "3", "--rate", "50", "--time-limit", "40s", "--schedule", schedule];
     let run = dir.test_database("etcd", &options);

@@ -178,7 +178,7 @@ fn accept_other_spellings_and_reject_mistakes() {
         ("campaign", "", "time_limit = '2s'", "timelimit = '2s'"),
         ("campaign", "", "sim = true", "sim = 'yes'"),
         ("scenario", scenario, "contract = 'linearizable'", "contrat = 'linearizable'"),
-        ("scenario", scenario, "climate.loss = '1%'", "climate.los = '1%'"),
+        ("scenario", scenario, "environment.loss = '1%'", "environment.los = '1%'"),
         ("scenario", scenario, "environment.every.pause = '1s'", "environment.every.paws = '1s'"),
     ] {
         let validator = Validator::new(name);

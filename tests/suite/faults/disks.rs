@@ -36,11 +36,11 @@ fn run(dir: &TestDir, more: &[&str], steps: &str) -> crate::support::CommandOutp
 #[ignore = "slow tier"]
 fn a_power_loss_discards_unsynced_writes_but_no_acknowledged_ones() {
     let dir = TestDir::new();
-    let steps = "at 0.6s stall everyone by 80ms; every 1.1s until 4.4s unplug everyone for 400ms; \
-                 at 5s clear; at 5.1s balk everyone; at 5.8s clear";
+    let steps = "at 0.6s stall everyone by 80ms; every 1.1s until 4.4s power-loss everyone for 400ms; \
+                 at 5s clear; at 5.1s fsync-failure everyone; at 5.8s clear";
     let run = run(&dir, &["--workload", "append", "--time-limit", "6s"], steps);
     assert_eq!(run.code(), Some(0), "{}", run.full_output());
-    let power_losses = faults(&dir, "unplug");
+    let power_losses = faults(&dir, "power-loss");
     assert_eq!(power_losses.len(), 4, "{power_losses:?}");
     for fault in power_losses {
         assert_eq!(
@@ -55,7 +55,7 @@ fn a_power_loss_discards_unsynced_writes_but_no_acknowledged_ones() {
     assert_eq!(lost.len(), 12, "{logs}");
     assert!(lost.iter().any(|line| !line.contains("lost 0 of")), "{lost:#?}");
     // Nodes that hit an fsync failure logged the cause and were restarted.
-    let fsync_failure = &faults(&dir, "balk")[0];
+    let fsync_failure = &faults(&dir, "fsync-failure")[0];
     assert_eq!(fsync_failure["took_effect"], true);
     let observed = fsync_failure["observed"].as_str().expect("a string");
     assert!(observed.contains("restarted"), "{observed}");
@@ -65,7 +65,8 @@ fn a_power_loss_discards_unsynced_writes_but_no_acknowledged_ones() {
 #[test]
 fn a_power_loss_exposes_acknowledging_before_fsync() {
     let dir = TestDir::new();
-    let steps = "at 0.5s stall everyone by 300ms; every 1.2s until 5s unplug everyone for 300ms";
+    let steps =
+        "at 0.5s stall everyone by 300ms; every 1.2s until 5s power-loss everyone for 300ms";
     let bug = ["--bug", "ack-before-fsync", "--workload", "append", "--time-limit", "6s"];
     // On a busy machine, no write may be acknowledged between the stall and a power loss.
     let mut runs = (0..5).map(|_| run(&dir, &bug, steps));

@@ -23,7 +23,7 @@ fn assert_only_the_bug_is_caught(bug: &str, runs: u32, options: &str, steps: &st
 #[ignore = "slow tier"]
 fn a_voter_that_forgets_its_vote_is_caught_when_it_is_killed() {
     let steps = "at 2s kill n3 for 200ms; at 2s cut n1 | n2 for 3.6s; at 2s slow n1, n2 -> n3 by 400ms; \
-                 at 2.1s leap n1, n2 by 3.1s; at 2.9s leap n1 by 3.1s; at 3.4s leap n2 by 3.1s; \
+                 at 2.1s clock-jump n1, n2 by 3.1s; at 2.9s clock-jump n1 by 3.1s; at 3.4s clock-jump n2 by 3.1s; \
                  at 4.4s kill n3 for 50ms; at 4.4s cut leader -> n3";
     let common = "--store raft:election=2s..3s --nodes 3 --workload append --time-limit 8s";
     // Several runs are needed: message timing decides which request arrives between the kill and
@@ -37,7 +37,7 @@ fn a_voter_that_forgets_its_vote_is_caught_when_it_is_killed() {
 #[test]
 #[ignore = "slow tier"]
 fn clock_drift_exposes_a_lease_without_a_safety_margin() {
-    let steps = "at 0.5s drift everyone at 105%; at 0.5s drift n1 at 95%; at 1s transfer to n1; \
+    let steps = "at 0.5s clock-drift everyone at 105%; at 0.5s clock-drift n1 at 95%; at 1s transfer to n1; \
                  at 2.5s cut n1 | rest";
     let common = "--store raft:reads=lease,election=9.8s..10s --nodes 3 --workload register --concurrency 150 \
                   --client-links --time-limit 13.5s";

@@ -220,7 +220,7 @@ fn exits_of_built_in_nodes_that_faults_cause_are_not_violations() {
     let Some(dir) = TestDir::with(&[Need::Sandbox, Need::Python]) else { return };
     // Disk faults end a node only when it writes, so they wait for a working cluster.
     let schedule = "then wait 200ms; then kill n1; then restart; then stop n2; then restart; \
-                    then unplug n3; then restart; then wait for 2 writes within 20s; \
+                    then power-loss n3; then restart; then wait for 2 writes within 20s; \
                     then full-disk n1; then fsync-failure n2; then wait 2s; then clear; \
                     then kill n3; then flip n3; then restart";
     let load = ["--time-limit", "8s", "--rate", "20", "--concurrency", "2"];
@@ -233,7 +233,7 @@ fn exits_of_built_in_nodes_that_faults_cause_are_not_violations() {
     let faults = results["coverage"]["faults"].as_array().expect("a list of faults");
     let effective = faults.iter().filter(|fault| fault["took_effect"] == true);
     let kinds: Vec<&Value> = effective.map(|fault| &fault["kind"]).collect();
-    for kind in ["kill", "stop", "unplug", "flip"] {
+    for kind in ["kill", "stop", "power-loss", "flip"] {
         assert!(kinds.iter().any(|seen| *seen == kind), "no {kind}: {}", run.full_output());
     }
     let exits = findings(&dir);

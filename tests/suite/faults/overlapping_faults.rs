@@ -6,8 +6,8 @@ use crate::support::TestDir;
 fn a_timed_fault_heals_without_healing_overlapping_faults() {
     let dir = TestDir::new();
     let schedule = "at 0.2s kill n1; at 0.3s kill n2 for 0.2s; at 0.6s pause n3, n4; \
-        at 0.7s throttle n3 at 50% for 0.1s; at 0.9s resume n4; at 1s drift n2 at 99%; \
-        at 1.1s drift n5 at 99% for 0.1s; at 1.3s stall n2 by 1ms; at 1.4s stall n5 by 1ms for 0.1s";
+        at 0.7s slow-cpu n3 at 50% for 0.1s; at 0.9s resume n4; at 1s clock-drift n2 at 99%; \
+        at 1.1s clock-drift n5 at 99% for 0.1s; at 1.3s stall n2 by 1ms; at 1.4s stall n5 by 1ms for 0.1s";
     let run =
         dir.rashomon(&["test", "--nodes", "5", "--time-limit", "6s", "-v", "--schedule", schedule]);
     assert!(matches!(run.code(), Some(0 | 3)), "{}", run.full_output());

@@ -182,11 +182,12 @@ fn a_confined_node_cannot_change_a_file_by_any_path() {
          echo devices: $(find /dev -type b)\n\
          echo read: $(cat @/log/bin.index)",
     );
-    // Prefer a power loss (`unplug`) to a kill where possible. In a run with power losses the nodes
+    // Prefer a power loss to a kill where possible. In a run with power losses the nodes
     // run as the machine's real root, which is the harder case to confine.
     let users = fs::read_to_string("/proc/self/uid_map").unwrap();
     let has_disks = users.contains("4294967295") && fs::File::open("/dev/loop-control").is_ok();
-    let fault = if has_disks && rustix::process::geteuid().is_root() { "unplug" } else { "kill" };
+    let fault =
+        if has_disks && rustix::process::geteuid().is_root() { "power-loss" } else { "kill" };
     let (run, logs) = run_script(&dir, "", fault, &script);
     canary.assert_unchanged();
     assert!(dir.path().join("store.toml").exists(), "{}", run.full_output());

@@ -86,6 +86,7 @@ at 1s cut leader | rest
         took_effect: true,
         took_effect_ns: Some(1_010_000_000),
         observed: "stopped 44 messages".into(),
+        unscheduled: false,
     };
     let leader = LeaderChange { time_ns: 1_400_000_000, node: "n2".into(), term: 2 };
     let results = Results {

@@ -129,7 +129,7 @@ fn wrong_options_are_usage_errors() {
     for (words, error) in [
         ("hunt --bug no-such-bug", "no-such-bug"),
         ("hunt --binary ./etcd", "--binary takes"),
-        ("test --version ./etcd", "--binary takes"),
+        ("test --binary ./etcd", "--binary takes"),
         ("hunt --store postgres --nodes 2", "2"),
         ("hunt --workload no-such-workload", "no-such-workload"),
         ("hunt --store eventual --workload append", "append"),

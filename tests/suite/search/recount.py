@@ -46,10 +46,10 @@ UNCHECKED = {*ANOMALIES, *OTHER_ANOMALIES, "age.k", "age.delta_ns", "PACELC"}
 TRANSACTIONS = {"list-append", "rw-register", "write-skew", "long-fork"}
 # The workloads for which replication lag is measured.
 PROBED = {"register", "delete", "set"}
-# The history's names of the faults that stop a node: `unplug` is a power loss.
-STOPPING = {"kill", "pause", "stop", "unplug"}
+# The faults that stop a node.
+STOPPING = {"kill", "pause", "stop", "power-loss"}
 # The faults that may or may not stop a node: a full, failing or stalled disk, and a lack of memory.
-IMPAIRING = {"fill", "balk", "stall", "squeeze"}
+IMPAIRING = {"full-disk", "fsync-failure", "stall", "squeeze"}
 # The consistency models that each model directly implies, from docs/consistency.md.
 WEAKER_MODELS = {
     "sequential": ["causal-memory", "causal-convergence", "coherence"],
@@ -185,7 +185,7 @@ def read_history(path):
             # A crash is the effect of a fault, and not another one.
             if f == "heal" and value["fault"] in faults:
                 faults[value["fault"]].end = time
-            elif f not in ("heal", "bite", "crash"):
+            elif f not in ("heal", "took-effect", "crash"):
                 faults[value["fault"]] = Fault(value["done"], time)
         elif event["type"] == "invoke":
             old, new = value if f == "cas" else (None, value)

@@ -72,7 +72,7 @@ fn every_crash_in_the_trace_is_a_fault_in_the_results() {
             kinds.insert(fault.kind.clone());
         }
         let starts = traced(&trace, " starts");
-        for fault in faults.iter().filter(|fault| fault.kind == "unplug") {
+        for fault in faults.iter().filter(|fault| fault.kind == "power-loss") {
             let is_its_crash = |(seconds, node): &(f64, &str)| explains(fault, node, *seconds);
             assert!(crashes.iter().any(is_its_crash), "{store}, seed {seed}: {fault:?}");
             let restart = FaultSpan { from_ns: fault.to_ns.unwrap_or(0), ..fault.clone() };
@@ -82,7 +82,7 @@ fn every_crash_in_the_trace_is_a_fault_in_the_results() {
         assert!(faults.is_sorted_by_key(|fault| fault.from_ns), "{store}, seed {seed}");
         assert!(results.notes().any(|note| note.kind == NoteKind::Clocks), "{store}, seed {seed}");
     }
-    assert_eq!(Vec::from_iter(kinds), ["crash", "fsync-failure", "kill", "unplug"]);
+    assert_eq!(Vec::from_iter(kinds), ["crash", "fsync-failure", "kill", "power-loss"]);
 }
 
 #[test]

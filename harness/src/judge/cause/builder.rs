@@ -268,7 +268,7 @@ impl<'a> CauseBuilder<'a> {
             None => Interval { from: 0, to: own.to },
         };
         let restarts = self.nodes.restarts_in(within);
-        let has_lost_power = (self.nodes.shutdowns_in(Shutdown::Unplug, within))
+        let has_lost_power = (self.nodes.shutdowns_in(Shutdown::PowerLoss, within))
             .any(|(node, at)| self.may_hold_value(&node, at));
         self.facts.lost_power = has_lost_power;
         let Some(other) = other else {

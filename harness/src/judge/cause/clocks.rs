@@ -24,11 +24,11 @@ impl ClockChange {
     fn of(fault: &FaultSpan, node: &str, end: u64) -> Option<Self> {
         let Injected::Action(Action::Node(kind, nodes)) = fault.injected() else { return None };
         let (jump_ns, rate) = match kind {
-            NodeFault::Leap(_) => (kind.jump_ns()?, None),
-            NodeFault::Drift(rate) => (0, Some(rate.get())),
+            NodeFault::ClockJump(_) => (kind.jump_ns()?, None),
+            NodeFault::ClockDrift(rate) => (0, Some(rate.get())),
             // A strobing clock alternates between fast and slow, so it runs at normal speed on
             // average.
-            NodeFault::Strobe(_) => (0, Some(100)),
+            NodeFault::ClockStrobe(_) => (0, Some(100)),
             _ => return None,
         };
         let names = fault.node_names().names_of(&nodes);
@@ -96,6 +96,7 @@ mod tests {
             took_effect: true,
             took_effect_ns: None,
             observed: String::new(),
+            unscheduled: false,
         }
     }
 
@@ -107,9 +108,9 @@ mod tests {
     #[test]
     fn offset_persists_after_the_fault_ends() {
         let faults = [
-            fault("leap n1, n2 by 3s", 5, Some(9)),
+            fault("clock-jump n1, n2 by 3s", 5, Some(9)),
             fault("kill n2", 6, Some(7)),
-            fault("drift n2 at 25%", 10, Some(14)),
+            fault("clock-drift n2 at 25%", 10, Some(14)),
         ];
         assert_eq!(offsets_in_seconds(&faults, "n1"), [(5, 0.0), (5, 3.0)]);
         assert_eq!(offsets_in_seconds(&faults, "n2")[2..], [(10, 3.0), (14, 0.0)]);
@@ -119,13 +120,13 @@ mod tests {
     #[test]
     fn drifting_clock_can_jump_and_change_rate() {
         let faults = [
-            fault("drift n1 at 200%", 10, None),
-            fault("leap n1 by 1s", 12, Some(12)),
-            fault("drift n1 at 50%", 20, None),
+            fault("clock-drift n1 at 200%", 10, None),
+            fault("clock-jump n1 by 1s", 12, Some(12)),
+            fault("clock-drift n1 at 50%", 20, None),
         ];
         let expected = [(10, 0.0), (12, 2.0), (12, 3.0), (20, 11.0), (60, -9.0)];
         assert_eq!(offsets_in_seconds(&faults, "n1"), expected);
-        let strobe = [fault("strobe n1 every 200ms", 1, Some(5))];
+        let strobe = [fault("clock-strobe n1 every 200ms", 1, Some(5))];
         assert_eq!(offsets_in_seconds(&strobe, "n1"), [(1, 0.0), (5, 0.0)]);
         let jump = FaultSpan { kind: "clock-jump".into(), ..fault("clock-jump n1", 3, None) };
         assert_eq!(

@@ -195,7 +195,7 @@ fn link_effect(
         LinkFault::Cut | LinkFault::Hold => (EffectKind::PartlyCutOff, "lost messages to or from"),
         LinkFault::Slow(_) | LinkFault::Limit(_) => (EffectKind::SlowLinks, "had slow links with"),
         LinkFault::Lose(_) => (EffectKind::LossyLinks, "lost messages on its links with"),
-        LinkFault::Reset | LinkFault::Strand => {
+        LinkFault::Reset | LinkFault::HalfOpen => {
             (EffectKind::BrokenConnections, "had broken connections with")
         }
     };
@@ -210,21 +210,21 @@ fn link_effect(
 fn node_effect(fault: NodeFault) -> (EffectKind, String) {
     match fault {
         NodeFault::Pause => (EffectKind::Paused, "was paused".to_owned()),
-        NodeFault::Throttle(share) => {
+        NodeFault::SlowCpu(share) => {
             (EffectKind::Throttled, format!("was limited to {share} of a CPU"))
         }
         NodeFault::Squeeze => (EffectKind::OutOfMemory, "could not allocate memory".to_owned()),
-        NodeFault::Leap(by) => {
+        NodeFault::ClockJump(by) => {
             let (by, direction) = fault.backward_jump().map_or((by, "ahead"), |by| (by, "back"));
             (
                 EffectKind::WrongClock,
                 format!("had a clock that jumped {:.1} s {direction}", by.as_secs_f64()),
             )
         }
-        NodeFault::Drift(rate) => {
+        NodeFault::ClockDrift(rate) => {
             (EffectKind::WrongClock, format!("had a clock that ran at {rate} speed"))
         }
-        NodeFault::Strobe(_) => (
+        NodeFault::ClockStrobe(_) => (
             EffectKind::WrongClock,
             "had a clock that alternated between too fast and too slow".to_owned(),
         ),
@@ -232,8 +232,10 @@ fn node_effect(fault: NodeFault) -> (EffectKind, String) {
             let by = by.as_secs_f64() * 1e3;
             (EffectKind::BadDisk, format!("had a disk that took {by:.0} ms longer to sync"))
         }
-        NodeFault::Fill => (EffectKind::FullDisk, "had a full disk".to_owned()),
-        NodeFault::Balk => (EffectKind::BadDisk, "had a disk that failed to sync".to_owned()),
+        NodeFault::FullDisk => (EffectKind::FullDisk, "had a full disk".to_owned()),
+        NodeFault::FsyncFailure => {
+            (EffectKind::BadDisk, "had a disk that failed to sync".to_owned())
+        }
     }
 }
 
@@ -254,6 +256,7 @@ mod tests {
             took_effect: true,
             took_effect_ns: None,
             observed: String::new(),
+            unscheduled: false,
         };
         let affected_nodes = affected_nodes(&fault, &nodes);
         affected_nodes.into_iter().map(|(node, condition, _)| (node.clone(), condition)).collect()

@@ -152,19 +152,19 @@ fn reports_every_kind_of_fault_while_it_is_active() {
         "lose n2 | n1 at 50%",
         "limit n2 | n1 to 10kB/s",
         "reset n2 | n1",
-        "strand n2 | n1",
+        "half-open n2 | n1",
         "pause n2",
-        "throttle n2 at 10%",
+        "slow-cpu n2 at 10%",
         "squeeze n2",
-        "leap n2 by 3s",
-        "drift n2 at 200%",
-        "strobe n2 every 0.2s",
+        "clock-jump n2 by 3s",
+        "clock-drift n2 at 200%",
+        "clock-strobe n2 every 0.2s",
         "stall n2 by 0.2s",
-        "fill n2",
-        "balk n2",
+        "full-disk n2",
+        "fsync-failure n2",
         "kill n2",
         "stop n2",
-        "unplug n2",
+        "power-loss n2",
         "clock-jump n2",
         "full-disk n2",
     ];
@@ -189,7 +189,7 @@ fn reports_every_kind_of_fault_while_it_is_active() {
     // The list above must cover every kind of shutdown. It omits file faults, which are one-off
     // events rather than node states.
     for shutdown in Shutdown::ALL {
-        assert!(faults.iter().any(|it| it.starts_with(shutdown.name())));
+        assert!(faults.iter().any(|it| it.starts_with(shutdown.verb())));
     }
     assert!(FileFault::ALL.iter().all(|it| format!("{} n2", it.name()).parse::<Action>().is_ok()));
 }
@@ -288,7 +288,7 @@ fn external_store_gets_only_hints_supported_by_its_history() {
         let faults = step.map(|step| fault(1, step, 1500, 1600));
         diagnose([write, read].into_iter().chain(faults).collect(), "linearizable", system).hints()
     };
-    let after_power_loss = hints(Some("unplug n1"), "store.toml");
+    let after_power_loss = hints(Some("power-loss n1"), "store.toml");
     assert!(after_power_loss.contains("synced"), "{after_power_loss}");
     for step in [None, Some("kill n1"), Some("pause n1"), Some("cut n1 | n2")] {
         let hints = hints(step, "store.toml");
@@ -310,7 +310,7 @@ fn violations_of_weaker_guarantees_are_diagnosed() {
     let no_skew = diagnose(no_skew, "read-your-writes", "eventual");
     assert_eq!(suspect_names(&no_skew), ["session", "copy-read"]);
     let mut skewed = parts();
-    skewed.push(fault(1, "leap n2 by 3s", 100, 200));
+    skewed.push(fault(1, "clock-jump n2 by 3s", 100, 200));
     let cause = diagnose(skewed, "read-your-writes", "eventual");
     assert!(
         cause.explanation().contains("a clock that jumped 3.0 s ahead at 0.10 s"),
@@ -361,7 +361,7 @@ fn a_follower_read_is_suggested_only_while_another_leader_is_known() {
     for (records, is_suggested) in [
         (vec![first()], true),
         (vec![], false),
-        // Earlier releases recorded only the first leader of a store without terms.
+        // A stored run may have only the first leader of a store without terms.
         (vec![first(), fault(1, "kill n1", 200, 300)], false),
         (vec![first(), fault(1, "pause n1", 200, 300)], false),
         (vec![first(), fault(1, "cut n1 | n2, n3", 200, 300)], false),
@@ -481,9 +481,9 @@ fn naming_the_nodes_changes_only_the_names_in_a_diagnosis() {
         "slow n2 | n3 by 1s",
         "kill n2",
         "kill n1",
-        "unplug n2, n3",
+        "power-loss n2, n3",
         "pause n2",
-        "leap n2 by 3s",
+        "clock-jump n2 by 3s",
         "flip n2",
         "admin n1",
         "admin n2",

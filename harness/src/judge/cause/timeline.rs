@@ -341,5 +341,5 @@ fn period(from: u64, to: u64) -> String {
 }
 
 fn is_clock_jump(injected: &Injected) -> bool {
-    matches!(injected, Injected::Action(Action::Node(NodeFault::Leap(_), _)))
+    matches!(injected, Injected::Action(Action::Node(NodeFault::ClockJump(_), _)))
 }

@@ -57,7 +57,7 @@ impl EffectiveFault {
             let action = fault.action();
             let is_damage = matches!(action, Some(Action::File(..)));
             let is_crash =
-                matches!(action, Some(Action::Shutdown(Shutdown::Kill | Shutdown::Unplug, _)));
+                matches!(action, Some(Action::Shutdown(Shutdown::Kill | Shutdown::PowerLoss, _)));
             let nodes: Option<BTreeSet<Node>> = match action {
                 Some(Action::Link(_, grudge)) => {
                     Some(grudge.links().flat_map(|(from, to)| [from, to]).collect())

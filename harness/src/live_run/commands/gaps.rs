@@ -136,6 +136,7 @@ mod tests {
                 took_effect: true,
                 took_effect_ns: Some(20),
                 observed: String::new(),
+                unscheduled: false,
             };
             let faults = EffectiveFault::list(&[kill], origin);
             for (start, end) in [(10, 15), (10, 30), (10, 50), (30, 35), (30, 50), (50, 55)] {

@@ -79,7 +79,7 @@ impl Failovers {
             self.stopped.extend(nodes);
         }
         self.has_lasting_fault |= match action {
-            Action::Node(fault, _) => !matches!(fault, NodeFault::Pause | NodeFault::Throttle(_)),
+            Action::Node(fault, _) => !matches!(fault, NodeFault::Pause | NodeFault::SlowCpu(_)),
             action => matches!(action, Action::File(..)),
         };
     }

@@ -49,7 +49,7 @@ impl FaultScheduler {
             return fault;
         };
         let (mut fault, mut killed) = (fault, BTreeSet::new());
-        if let Fault::Shutdown(Shutdown::Kill | Shutdown::Unplug, targets) = &mut fault {
+        if let Fault::Shutdown(Shutdown::Kill | Shutdown::PowerLoss, targets) = &mut fault {
             self.tracker.roles.victims = BTreeSet::from([held]);
             let nodes = self.resolve_nodes(number, targets, self.cluster.up());
             killed = &nodes & &stopping;
@@ -90,13 +90,13 @@ impl FaultScheduler {
         };
         let has_lost_power = |node: &Node| {
             self.open.iter().any(|open| match &open.action {
-                Action::Shutdown(Shutdown::Unplug, nodes) => nodes.contains(node),
+                Action::Shutdown(Shutdown::PowerLoss, nodes) => nodes.contains(node),
                 _ => false,
             })
         };
         let is_affected = |node: &Node| match shutdown {
             Shutdown::Kill => self.stopped.interrupted.contains(node),
-            Shutdown::Unplug => !has_lost_power(node),
+            Shutdown::PowerLoss => !has_lost_power(node),
             Shutdown::Stop => false,
         };
         self.cluster.down.iter().copied().filter(is_selected).filter(is_affected).collect()

@@ -68,7 +68,7 @@ fn operations_that_succeed_after_a_stop_do_not_count() {
     );
 }
 
-/// A simulated run does not record these problems as events, and nor did the first release.
+/// A simulated run does not record these problems as events.
 #[test]
 fn a_failed_recovery_and_a_saved_violation_count_without_an_event() {
     let (plan, run) = run_with_outage("", 0);

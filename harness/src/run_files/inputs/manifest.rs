@@ -23,7 +23,7 @@ pub(super) struct Manifest {
     /// Whether the system's commands run in the project directory.
     #[serde(default)]
     pub(super) runs_in_project: bool,
-    /// The directory that `inputs/files/` mirrors. Runs of earlier releases have none.
+    /// The directory that `inputs/files/` mirrors, unless the run saved no scripts.
     #[serde(default)]
     pub(super) root: Option<PathBuf>,
     pub(super) files: Vec<SavedFile>,
@@ -149,7 +149,7 @@ impl Manifest {
             file.directory.starts_with(&self.project) && self.is_unchanged(file, &now, inputs_dir)
         };
         let is_same_project = |project: &PathBuf| {
-            // A run of an earlier release has no scripts to fall back on, so changed ones will do.
+            // A run without a `root` has no scripts to fall back on, so changed ones will do.
             let (same, present) = score(project);
             let found = if self.root.is_none() { present } else { same };
             let is_any_enough = self.root.is_none() && self.needs_working_directory;

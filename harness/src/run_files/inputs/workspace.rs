@@ -15,6 +15,7 @@ use rashomon_checker::internal::common::sort;
 use super::manifest::{Program, SavedInputs};
 use super::saving::{is_installed, name_of_copy};
 use super::{FILES_DIR, path_error};
+use crate::migrate;
 use crate::run_files::run_dir::is_output_directory;
 
 /// The subdirectory that holds the workspaces.
@@ -78,14 +79,12 @@ impl Workspace {
         }
         for Program { path, is_executable, .. } in &copied {
             let inside = path.strip_prefix(&workspace.root).unwrap_or(path);
-            // Earlier releases saved each file under its own name.
-            let [copy, old] =
-                [&name_of_copy(inside), inside].map(|name| inputs_dir.join(FILES_DIR).join(name));
-            workspace.write(
-                if old.exists() && !copy.exists() { &old } else { &copy },
-                path,
-                *is_executable,
-            )?;
+            let copy = migrate::inputs::saved_copy(
+                &inputs_dir.join(FILES_DIR),
+                &name_of_copy(inside),
+                inside,
+            );
+            workspace.write(&copy, path, *is_executable)?;
         }
         let is_linked = |it: &Program| {
             it.path.starts_with(&manifest.project) || !it.is_in_path && !is_installed(&it.path)

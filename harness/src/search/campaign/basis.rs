@@ -23,7 +23,7 @@ const OWN_BINARY: &str = "the rashomon binary";
 /// Everything but the seed that decides the runs of one [`Part`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Basis {
-    /// Empty for the lines of releases that recorded no basis.
+    /// Empty for the lines that name no basis.
     pub(super) id: String,
     #[serde(flatten)]
     pub(super) part: Part,
@@ -73,7 +73,7 @@ impl Basis {
         if cell == earlier_cell && self.part != earlier.part {
             return Some("the options changed".into());
         } else if cell == earlier_cell && earlier.inputs.is_empty() {
-            return Some("an earlier release recorded no checksums".into());
+            return Some("the checksums of their inputs were not recorded".into());
         }
         // Another workload of the same store may have further inputs.
         let is_shared = |name: &&String| {
@@ -91,7 +91,6 @@ pub(super) struct PlanFile {
     #[serde(flatten)]
     pub(super) plan: Plan,
     /// At most one basis of each cell is not superseded.
-    #[serde(default)]
     pub(super) bases: Vec<Basis>,
 }
 
@@ -101,7 +100,7 @@ impl PlanFile {
     pub(super) fn new(plan: &Plan, mut current: Vec<Basis>, mut earlier: Vec<Basis>) -> Self {
         for basis in &mut current {
             // A resumed hunt always makes new runs, and may never repeat an earlier finding. So it
-            // keeps the runs of a release that recorded no checksums.
+            // keeps the runs that have no checksums.
             let is_same = |old: &Basis| {
                 let is_adopted = old.inputs.is_empty() && old.part.cell.is_hunt();
                 old.part == basis.part && (old.inputs == basis.inputs || is_adopted)
@@ -130,7 +129,7 @@ impl PlanFile {
     pub(super) fn why_superseded(&self, cell: &Cell, id: &str) -> Option<&str> {
         match self.bases.iter().find(|basis| basis.id == id && basis.part.cell == *cell) {
             Some(basis) => basis.superseded.as_deref(),
-            // Earlier releases forgot the options of a cell that left the plan.
+            // The options of a cell that once left the plan may be missing.
             None => self.basis_of(cell).map(|_| "its options were not recorded"),
         }
     }
@@ -141,7 +140,7 @@ impl PlanFile {
     }
 
     /// Returns an input in which the same plan in `other` differs. Each shard may have built its own
-    /// Rashomon, and earlier releases recorded no inputs.
+    /// Rashomon, and a basis may have no inputs.
     pub(super) fn differing_input<'a>(&'a self, other: &'a PlanFile) -> Option<&'a String> {
         self.plan.parts.iter().find_map(|part| {
             let known = |file: &'a PlanFile| {

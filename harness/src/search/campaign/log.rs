@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 
 use super::basis::{Basis, PlanFile};
 use super::plan::{Plan, Shard};
+use crate::migrate::{self, FormatNumber};
 use crate::run_files::run_dir::create_output_directory;
 use crate::run_files::version::Versioned;
 use crate::search::triage::evidence::Line;
@@ -162,6 +163,7 @@ impl Log {
         {
             line["basis"] = basis.id.clone().into();
         }
+        line[FormatNumber::KEY] = serde_json::json!(FormatNumber);
         self.file
             .write_all(format!("{line}\n").as_bytes())
             .map_err(|error| LogError::File(self.path.clone(), error))
@@ -201,8 +203,7 @@ pub(super) fn write_shard_summary(
 }
 
 fn write_atomically(path: &Path, contents: &impl Serialize) -> Result<(), LogError> {
-    let text = serde_json::to_vec_pretty(&Versioned::new(contents));
-    let text = text.expect("all map keys are strings");
+    let text = Versioned::new(contents).to_pretty_json();
     text_file::replace(path, &text).map_err(|error| LogError::File(path.to_owned(), error))
 }
 
@@ -346,11 +347,7 @@ pub(super) fn read_plan_file(directory: &Path) -> Result<PlanFile, LogError> {
         read => read.map_err(|error| LogError::File(path.clone(), error))?,
     };
     let invalid = |source| LogError::Form { file: path, line: 1, source };
-    let mut file: PlanFile = serde_json::from_slice(&text).map_err(invalid)?;
-    if file.bases.is_empty() {
-        file.bases = file.plan.parts.iter().map(Basis::without_inputs).collect();
-    }
-    Ok(file)
+    migrate::from_json(&text, migrate::campaign::upgrade_plan).map_err(invalid)
 }
 
 /// Parses the lines of the logs that are not superseded.
@@ -382,9 +379,11 @@ pub(super) fn read_logs(directory: &Path, read: &mut ReadLine<'_>) -> Result<(),
         let text = fs::read(&file).map_err(|error| LogError::File(file.clone(), error))?;
         let lines = text.split_inclusive(|byte| *byte == b'\n');
         for (text, line) in lines.filter_map(|text| text.strip_suffix(b"\n")).zip(1..) {
-            let parsed = serde_json::from_slice(text).and_then(|Origin { cell, basis }| {
-                read(text, plan.as_ref().and_then(|plan| plan.why_superseded(&cell, &basis)))
-            });
+            let parsed =
+                migrate::upgraded_json(text, migrate::campaign::upgrade_line).and_then(|text| {
+                    let Origin { cell, basis } = serde_json::from_slice(&text)?;
+                    read(&text, plan.as_ref().and_then(|plan| plan.why_superseded(&cell, &basis)))
+                });
             parsed.map_err(|source| LogError::Form { file: file.clone(), line, source })?;
         }
     }

@@ -42,8 +42,8 @@ pub struct MinimisedRun {
     /// The short form of the run.
     #[serde(flatten)]
     pub result: Minimised,
-    /// One sentence that describes the violation in the short run. It is empty in the results of
-    /// earlier releases, which preserved an invariant's violation but not what clients saw.
+    /// One sentence that describes the violation in the short run. If it is empty, the
+    /// result preserves an invariant's violation, but perhaps not what clients saw.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub why: String,
     /// Text diagram of the short run's counterexample, if it has one.
@@ -55,9 +55,6 @@ pub struct MinimisedRun {
     /// The symptom in the short run, if it differs from that of the whole run.
     #[serde(skip)]
     pub other_symptom: Option<Signature>,
-    /// Whether the result is complete without `why`, because its caller has no way to give one.
-    #[serde(skip)]
-    pub(crate) is_final: bool,
 }
 
 impl MinimisedRun {
@@ -67,7 +64,7 @@ impl MinimisedRun {
     /// Describes `result` with the sentence and the diagram of `record`.
     pub fn new(result: Minimised, record: &Record, nodes: Option<u16>) -> Self {
         let (why, proof) = (record.why.clone(), record.proof.clone());
-        MinimisedRun { result, why, proof, nodes, other_symptom: None, is_final: false }
+        MinimisedRun { result, why, proof, nodes, other_symptom: None }
     }
 
     /// Returns whether this is the short form of `run`.
@@ -80,9 +77,7 @@ impl MinimisedRun {
     /// Returns whether the result has the symptom of `run`, and describes it.
     pub(super) fn describes(&self, run: &Run<'_>) -> bool {
         let symptom = run.evidence.and_then(Evidence::identifying_signature);
-        self.is_of(run)
-            && symptom == Some(&self.result.violation)
-            && (self.is_final || !self.why.is_empty())
+        self.is_of(run) && symptom == Some(&self.result.violation) && !self.why.is_empty()
     }
 
     /// Returns the result for the run of `group` that is the best to minimise, of those that have one.

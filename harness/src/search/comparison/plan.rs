@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use rashomon_nemesis::internal::language::schedule::Step;
-use rashomon_nemesis::internal::language::verbs;
 use rashomon_nemesis::{FaultKinds, FaultPlan, Schedule};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
@@ -172,10 +171,15 @@ impl SharedPlan {
 
     /// Returns a short hash of all operations and faults. Equal digests mean equal inputs.
     pub fn digest(&self) -> String {
+        self.digest_with(str::to_owned)
+    }
+
+    /// Like [`digest`](Self::digest), with each schedule as `spell` writes it.
+    pub fn digest_with(&self, spell: fn(&str) -> String) -> String {
         let mut hash = Sha256::new();
         for seed in self.seeds() {
             let (operations, schedule) = self.generate(seed);
-            let schedule = verbs::to_original(&schedule.to_string());
+            let schedule = spell(&schedule.to_string());
             hash.update(format!("{schedule}\n{operations}\n"));
         }
         hash.finalize().iter().take(6).map(|byte| format!("{byte:02x}")).collect()
@@ -270,7 +274,7 @@ pub(super) mod tests {
     fn digest_uses_the_original_fault_names() {
         let schedule = Some("at 1s clock-jump n1 by 3s".parse().expect("a schedule"));
         let shared = SharedPlan { schedule, runs: 1, ..shared_plan() };
-        let text = format!("seed 7\nat 2s leap n1 by 3s\n\n{}\n", shared.generate(7).0);
+        let text = format!("seed 7\nat 2s clock-jump n1 by 3s\n\n{}\n", shared.generate(7).0);
         let hash: String = Sha256::digest(text).iter().map(|byte| format!("{byte:02x}")).collect();
         assert_eq!(shared.digest(), hash[..12]);
     }

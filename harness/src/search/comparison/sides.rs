@@ -114,6 +114,7 @@ pub(super) mod tests {
             took_effect: true,
             took_effect_ns: None,
             observed: String::new(),
+            unscheduled: false,
         }
     }
 
@@ -132,9 +133,9 @@ pub(super) mod tests {
             ("cut n1, n2 | n3, n4, n5; kill n3", "mm-mm"),
             ("cut n1, n2 | n3, n4, n5; pause n3", "mm-mm"),
             ("cut n1 | n2, n3, n4, n5; kill n3", "mM-MM"),
-            ("cut n1, n2 | n3, n4, n5; fill n3", "mm---"),
-            ("cut n1 | n2, n3, n4, n5; fill n3", "mM-MM"),
-            ("cut n1, n2 | n3, n4, n5; leap n3 by 1s", "mmMMM"),
+            ("cut n1, n2 | n3, n4, n5; full-disk n3", "mm---"),
+            ("cut n1 | n2, n3, n4, n5; full-disk n3", "mM-MM"),
+            ("cut n1, n2 | n3, n4, n5; clock-jump n3 by 1s", "mmMMM"),
         ] {
             let spans: Vec<_> = faults.split("; ").map(|done| span(done, 10, 20)).collect();
             let recorded: Vec<_> = spans.iter().map(RecordedFault::new).collect();

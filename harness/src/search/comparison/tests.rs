@@ -46,6 +46,7 @@ fn run(shared: &SharedPlan, seed: u64) -> Judged {
         took_effect: true,
         took_effect_ns: None,
         observed: String::new(),
+        unscheduled: false,
     });
     judged
 }

@@ -19,7 +19,7 @@
 //! | `summary` | the result |
 
 pub mod coverage;
-mod drill;
+pub(crate) mod drill;
 mod generate;
 mod minimise;
 pub mod outcome;

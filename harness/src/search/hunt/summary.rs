@@ -9,12 +9,11 @@ use super::coverage::drills::ActivityCounts;
 use super::coverage::properties::PropertyRuns;
 use super::coverage::untested::{UntestedFaults, missing_faults, untested_faults};
 use super::outcome::Weakness;
-use super::search_space::{Choices, stored_fault_name};
+use super::search_space::Choices;
 use super::state::{Entry, Hunt};
 use super::timeline::step::StepExt;
 use super::trial::Setup;
 use super::violation_group::ViolationGroup;
-use crate::facts::findings::anomaly_name;
 use crate::judge::signature::Signature;
 use crate::judge::violation::Severity;
 use crate::search::campaign::plan::Shard;
@@ -246,7 +245,7 @@ impl Hunt {
                     command: entry.record.command.clone(),
                     run: None,
                 };
-                let key = (anomaly_name(&weakness.anomaly).to_owned(), &weakness.sources);
+                let key = (weakness.anomaly.clone(), &weakness.sources);
                 let listed = weaknesses.entry(key).or_insert_with(first);
                 listed.seen += 1;
                 listed.run = listed.run.take().or_else(|| entry.record.run.clone());
@@ -337,7 +336,7 @@ impl Hunt {
                 }
                 match step.admin_action() {
                     Some(action) => tested.admin_actions.insert(action.to_owned()),
-                    None => tested.faults.insert(stored_fault_name(step.verb())),
+                    None => tested.faults.insert(step.verb().to_owned()),
                 };
             }
             crashes_tried += trial.timeline.targeted_crash_points().count();

@@ -96,7 +96,7 @@ pub(crate) fn associate(
     if kinds.is_empty() {
         return Vec::new();
     }
-    // Earlier releases kept evidence only of some runs, depending on their outcome.
+    // A stored log may have evidence only of some runs, depending on their outcome.
     let lacks_evidence = |run: &Run<'_>| is_valid(run) && run.evidence.is_none();
     let uses_evidence = !runs.iter().any(lacks_evidence);
     let describe = |(index, run)| conditions(run, nodes.get(index).copied(), uses_evidence);

@@ -18,6 +18,7 @@ use crate::judge::fault_kinds::{self, Kinds};
 use crate::judge::violation::symptoms::{CRASH, LOST_WRITE, NOT_RECOVERED, STALE_READ};
 use crate::judge::violation::{Severity, Violation, Waiver};
 use crate::logs::fatal::is_fatal_line;
+use crate::migrate;
 use crate::run_files::run_dir::RunDir;
 use crate::text::text_file;
 use crate::workload::commands::executions::Executions;
@@ -41,7 +42,8 @@ impl Causes {
     ) -> Result<Self, Problem> {
         let invariants = convert_each(invariants, Ok)?;
         let faults = convert_each(faults, |text| {
-            let alternatives = Kinds::from_iter(text.split(ALTERNATIVE).map(str::to_owned));
+            let alternatives = text.split(ALTERNATIVE).map(migrate::verbs::upgrade_verb);
+            let alternatives: Kinds = alternatives.map(str::to_owned).collect();
             let Some(name) = alternatives.iter().find(|name| !fault_kinds::is_name(name)) else {
                 return Ok(alternatives);
             };
@@ -191,7 +193,6 @@ struct Entry {
     #[serde(default)]
     link: String,
     store: Option<Spanned<String>>,
-    #[serde(alias = "symptoms")]
     symptom: Spanned<Texts>,
     invariant: Option<Spanned<Texts>>,
     log: Option<Spanned<Texts>>,

@@ -155,7 +155,7 @@ fn latency(history: &History) -> Option<Latency> {
 }
 
 impl Evidence {
-    /// Returns the run's measures. Logs of earlier releases have none.
+    /// Returns the run's measures, which a stored log may lack.
     pub fn measures(&self) -> Option<&Measures> {
         self.measures.as_ref()
     }

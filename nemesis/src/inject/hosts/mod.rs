@@ -581,7 +581,7 @@ impl Hosts {
     /// - *Limit*: packets above the rate are queued at the receiver's port, and dropped when the
     ///   queue is full.
     /// - *Reset*: the next packet is rejected with a TCP reset.
-    /// - *Strand*: open connections become half-open. They are closed at the receiver only, and
+    /// - *Half-open*: open connections become half-open. They are closed at the receiver only, and
     ///   their packets are dropped from then on.
     ///
     /// # Errors

@@ -19,10 +19,10 @@ pub(super) struct ClockOffset {
     back: Duration,
 }
 
-/// Adds the jump of a [`NodeFault::Leap`].
+/// Adds the jump of a [`NodeFault::ClockJump`].
 impl AddAssign<Duration> for ClockOffset {
     fn add_assign(&mut self, by: Duration) {
-        match NodeFault::Leap(by).backward_jump() {
+        match NodeFault::ClockJump(by).backward_jump() {
             Some(back) => self.back = self.back.saturating_add(back),
             None => self.ahead = self.ahead.saturating_add(by),
         }
@@ -47,7 +47,7 @@ pub(super) struct ActiveFaults {
     pub(super) clock_offset: ClockOffset,
     /// Whether the clock has jumped since clock faults were last healed.
     pub(super) has_jumped: bool,
-    /// The clock's rate: a [`NodeFault::Drift`] or a [`NodeFault::Strobe`].
+    /// The clock's rate: a [`NodeFault::ClockDrift`] or a [`NodeFault::ClockStrobe`].
     pub(super) clock_rate: NodeFault,
     /// The factor by which the monotonic clock is sped up. It is never healed.
     #[cfg(target_os = "linux")]
@@ -66,7 +66,7 @@ impl Default for ActiveFaults {
         let (clock_offset, sync_delay) = (ClockOffset::default(), Duration::ZERO);
         let (paused, throttle, memory_limited) = (None, None, false);
         let (has_jumped, disk_full, fsync_fails, had_disk_failure) = (false, false, false, false);
-        let clock_rate = NodeFault::Drift(Percent::WHOLE);
+        let clock_rate = NodeFault::ClockDrift(Percent::WHOLE);
         ActiveFaults {
             paused,
             throttle,
@@ -108,15 +108,15 @@ impl ActiveFaults {
         let healthy = ActiveFaults::default();
         let ClockOffset { ahead, back } = self.clock_offset;
         let node_faults = [
-            (!ahead.is_zero(), NodeFault::Leap(ahead)),
+            (!ahead.is_zero(), NodeFault::ClockJump(ahead)),
             (!back.is_zero(), NodeFault::jump_back(back)),
             (self.clock_rate != healthy.clock_rate, self.clock_rate),
             (self.sync_delay != healthy.sync_delay, NodeFault::Stall(self.sync_delay)),
             // Only built-in nodes need the full-disk fault again. An external process has a real
             // disk, which stays full across restarts.
-            (self.disk_full && W::HEARD, NodeFault::Fill),
+            (self.disk_full && W::HEARD, NodeFault::FullDisk),
         ];
-        let throttle = self.throttle.map(NodeFault::Throttle);
+        let throttle = self.throttle.map(NodeFault::SlowCpu);
         let node_faults =
             node_faults.into_iter().filter(|(is_active, _)| *is_active).map(|(_, it)| it);
         for node_fault in node_faults.chain(throttle) {
@@ -141,7 +141,7 @@ impl ActiveFaults {
         match part {
             Part::Process => {
                 let paused = self.paused.take_if(|_| !keeps(NodeFault::Pause));
-                let throttle = self.throttle.take_if(|share| !keeps(NodeFault::Throttle(*share)));
+                let throttle = self.throttle.take_if(|share| !keeps(NodeFault::SlowCpu(*share)));
                 let memory_limited = self.memory_limited && !keeps(NodeFault::Squeeze);
                 if paused.is_none() && throttle.is_none() && !memory_limited {
                     return Ok(HealResult::NotActive);
@@ -171,7 +171,7 @@ impl ActiveFaults {
                 }
             }
             Part::Clock => {
-                self.has_jumped &= keeps(NodeFault::Leap(Duration::ZERO));
+                self.has_jumped &= keeps(NodeFault::ClockJump(Duration::ZERO));
                 if !keeps(before.clock_rate) {
                     self.clock_rate = healthy.clock_rate;
                 }
@@ -196,7 +196,7 @@ impl ActiveFaults {
                 }
                 let (stall_healed, failed) =
                     (before.sync_delay != self.sync_delay, before.disk_full || before.fsync_fails);
-                if keeps(NodeFault::Fill) {
+                if keeps(NodeFault::FullDisk) {
                     if !stall_healed {
                         return Ok(HealResult::NotActive);
                     }
@@ -248,17 +248,17 @@ pub(super) async fn inject_node_fault<W: Network>(
     // need no command.
     let line = match node_fault {
         NodeFault::Pause => return Ok(process.pause().await?),
-        NodeFault::Throttle(share) => return Ok(process.throttle(share)?),
+        NodeFault::SlowCpu(share) => return Ok(process.throttle(share)?),
         NodeFault::Squeeze => return Ok(process.limit_memory()?),
-        NodeFault::Leap(by) => match node_fault.backward_jump() {
+        NodeFault::ClockJump(by) => match node_fault.backward_jump() {
             Some(back) => format!("rewind {}", back.as_nanos()),
-            None => format!("leap {}", by.as_nanos()),
+            None => format!("clock-jump {}", by.as_nanos()),
         },
-        NodeFault::Drift(rate) => format!("rate {}", rate.get()),
-        NodeFault::Strobe(period) => format!("strobe {}", period.as_nanos()),
+        NodeFault::ClockDrift(rate) => format!("rate {}", rate.get()),
+        NodeFault::ClockStrobe(period) => format!("clock-strobe {}", period.as_nanos()),
         NodeFault::Stall(by) => format!("stall {}", by.as_nanos()),
-        NodeFault::Fill => "fill".to_owned(),
-        NodeFault::Balk => format!("balk {seed}"),
+        NodeFault::FullDisk => "full-disk".to_owned(),
+        NodeFault::FsyncFailure => format!("fsync-failure {seed}"),
     };
     Ok(process.send_line(&line).await?)
 }

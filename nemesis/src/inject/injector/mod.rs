@@ -68,10 +68,10 @@ pub enum InjectError {
     #[error(transparent)]
     Clock(#[from] ClockError),
     /// The node fault is not supported for external processes.
-    #[error("the fault `{}` is not supported for external systems: see docs/databases.md for the supported faults", .0.name())]
+    #[error("the fault `{}` is not supported for external systems: see docs/databases.md for the supported faults", .0.verb())]
     Deaf(NodeFault),
     /// Power loss is not supported, because the node's disk cannot discard unsynced data.
-    #[error("the fault `{}` is not supported here: see docs/databases.md for the systems that support power loss", .0.name())]
+    #[error("the fault `{}` is not supported here: see docs/databases.md for the systems that support power loss", .0.verb())]
     Unheard(Shutdown),
     /// The action is a membership change or leadership transfer, which the injector cannot execute.
     #[error(
@@ -443,29 +443,31 @@ impl<W: Network> Injector<W> {
             let process = self.processes.get_mut(node).ok_or(InjectError::Unknown(*node))?;
             let active = self.active_faults.entry(*node).or_default();
             let is_running = match node_fault {
-                NodeFault::Fill if !W::HEARD => {
+                NodeFault::FullDisk if !W::HEARD => {
                     // Check first, because the node may exit as soon as the disk is full.
                     let is_running = process.exited()?.is_none();
                     self.network.fill_disk(*node)?;
                     is_running
                 }
                 // Throttling would resume the process, so it is deferred until the pause is healed.
-                NodeFault::Throttle(_) if active.paused.is_some() => process.exited()?.is_none(),
+                NodeFault::SlowCpu(_) if active.paused.is_some() => process.exited()?.is_none(),
                 _ => inject_node_fault::<W>(process, node_fault, self.rng.random()).await?,
             };
             match node_fault {
                 _ if !is_running => continue,
                 NodeFault::Pause => active.paused = Some(Instant::now()),
-                NodeFault::Throttle(share) => active.throttle = Some(share),
+                NodeFault::SlowCpu(share) => active.throttle = Some(share),
                 NodeFault::Squeeze => active.memory_limited = true,
-                NodeFault::Leap(by) => {
+                NodeFault::ClockJump(by) => {
                     active.clock_offset += by;
                     active.has_jumped = true;
                 }
-                NodeFault::Drift(_) | NodeFault::Strobe(_) => active.clock_rate = node_fault,
+                NodeFault::ClockDrift(_) | NodeFault::ClockStrobe(_) => {
+                    active.clock_rate = node_fault
+                }
                 NodeFault::Stall(by) => active.sync_delay = by,
-                NodeFault::Fill => active.disk_full = true,
-                NodeFault::Balk => active.fsync_fails = true,
+                NodeFault::FullDisk => active.disk_full = true,
+                NodeFault::FsyncFailure => active.fsync_fails = true,
             }
             affected.push(*node);
         }
@@ -517,7 +519,8 @@ impl<W: Network> Injector<W> {
         if part == Part::Disk && kept.is_empty() {
             self.network.clear_disks()?;
         } else if part == Part::Disk {
-            for node in self.processes.keys().filter(|it| !kept.contains(**it, NodeFault::Fill)) {
+            for node in self.processes.keys().filter(|it| !kept.contains(**it, NodeFault::FullDisk))
+            {
                 self.network.clear_disk(*node)?;
             }
         }

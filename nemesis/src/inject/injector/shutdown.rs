@@ -35,21 +35,21 @@ impl<W: Network> Injector<W> {
             match shutdown {
                 Shutdown::Kill => process.start_kill()?,
                 Shutdown::Stop => request_shutdown::<W>(process).await?,
-                Shutdown::Unplug if !W::HEARD => {
+                Shutdown::PowerLoss if !W::HEARD => {
                     self.network.cut_power(*node)?;
                     process.start_kill()?;
                 }
-                Shutdown::Unplug => {
+                Shutdown::PowerLoss => {
                     // Send the power-loss command before resuming the node, so that a paused
                     // node finds the command as soon as it runs again.
-                    process.send_line(&format!("unplug {}", self.rng.random::<u64>())).await?;
+                    process.send_line(&format!("power-loss {}", self.rng.random::<u64>())).await?;
                     process.lift_limits().await?;
                 }
             }
             process.set_exit_requested(true);
             self.active_faults.entry(*node).or_default().paused = None;
             self.down.insert(*node);
-            if shutdown != Shutdown::Unplug && !W::HEARD {
+            if shutdown != Shutdown::PowerLoss && !W::HEARD {
                 self.down_with_power.insert(*node);
             }
             ended.push(*node);
@@ -64,10 +64,10 @@ impl<W: Network> Injector<W> {
     fn shut_down_again(&mut self, shutdown: Shutdown, node: Node) -> Result<bool, InjectError> {
         match shutdown {
             Shutdown::Kill => Ok(self.killed_while_stopping.remove(&node)),
-            Shutdown::Unplug if self.down_with_power.remove(&node) => {
+            Shutdown::PowerLoss if self.down_with_power.remove(&node) => {
                 self.network.cut_power(node).map(|()| true)
             }
-            Shutdown::Stop | Shutdown::Unplug => Ok(false),
+            Shutdown::Stop | Shutdown::PowerLoss => Ok(false),
         }
     }
 

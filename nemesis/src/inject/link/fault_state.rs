@@ -141,7 +141,7 @@ impl FaultControl {
                 LinkFault::Lose(chance) => state.impairments.lose = Some(chance),
                 LinkFault::Limit(rate) => state.impairments.limit = Some(rate),
                 LinkFault::Reset => self.shared.reset_pending.store(true, Relaxed),
-                LinkFault::Strand => state.half_opens += 1,
+                LinkFault::HalfOpen => state.half_opens += 1,
             }
         });
     }

@@ -214,7 +214,7 @@ impl Links {
     ///   Several consecutive losses reset the connection.
     /// - *Limit*: all connections share the given bandwidth and deliver data in small chunks.
     /// - *Reset*: half of the next chunk is delivered, then its connection is reset.
-    /// - *Strand*: open connections become half-open. They are reset at the receiver only, and data
+    /// - *Half-open*: open connections become half-open. They are reset at the receiver only, and data
     ///   from the sender is discarded.
     ///
     /// # Errors

@@ -47,7 +47,7 @@ const MAX_RETRANSMISSIONS: u32 = 4;
 enum ConnectionEnd {
     /// Both sides closed the connection normally.
     Closed,
-    /// [`LinkFault::Strand`](crate::language::fault::link_fault::LinkFault::Strand) made the connection half-open.
+    /// [`LinkFault::HalfOpen`](crate::language::fault::link_fault::LinkFault::HalfOpen) made the connection half-open.
     HalfOpen(LinkState),
 }
 

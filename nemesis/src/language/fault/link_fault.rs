@@ -28,7 +28,7 @@ pub enum LinkFault {
     Reset,
     /// Currently open connections become half-open: data sent on them is lost, and the sender gets
     /// no error. New connections work.
-    Strand,
+    HalfOpen,
 }
 
 /// A non-zero rate in bytes per second.
@@ -87,7 +87,7 @@ impl LinkFault {
         LinkFault::Lose(Percent::WHOLE),
         LinkFault::Limit(Rate(1)),
         LinkFault::Reset,
-        LinkFault::Strand,
+        LinkFault::HalfOpen,
     ];
 
     /// Returns the schedule keywords of all link faults.
@@ -110,7 +110,7 @@ impl LinkFault {
             LinkFault::Lose(_) => "lose",
             LinkFault::Limit(_) => "limit",
             LinkFault::Reset => "reset",
-            LinkFault::Strand => "half-open",
+            LinkFault::HalfOpen => "half-open",
         }
     }
 
@@ -128,14 +128,14 @@ impl LinkFault {
             LinkFault::Lose(chance) => format!("{chance} of messages lost"),
             LinkFault::Limit(rate) => format!("no more than {rate}"),
             LinkFault::Reset => "the next message breaks off".to_owned(),
-            LinkFault::Strand => "open connections lead nowhere".to_owned(),
+            LinkFault::HalfOpen => "open connections lead nowhere".to_owned(),
         }
     }
 
     /// Parses the fault's parameter, such as `by 3s` in `slow n1 | n2 by 3s`.
     pub(crate) fn parse_argument(self, cursor: &mut Cursor<'_>) -> Result<Self, ParseError> {
         Ok(match self {
-            LinkFault::Cut | LinkFault::Hold | LinkFault::Reset | LinkFault::Strand => self,
+            LinkFault::Cut | LinkFault::Hold | LinkFault::Reset | LinkFault::HalfOpen => self,
             LinkFault::Slow(_) => LinkFault::Slow(cursor.parse_by_duration()?),
             LinkFault::Lose(_) => LinkFault::Lose(cursor.parse_at_percent(100)?),
             LinkFault::Limit(_) => {
@@ -158,7 +158,7 @@ impl LinkFault {
             LinkFault::Slow(by) => write!(f, " by {}", display_time(by)),
             LinkFault::Lose(chance) => write!(f, " at {chance}"),
             LinkFault::Limit(rate) => write!(f, " to {rate}"),
-            LinkFault::Cut | LinkFault::Hold | LinkFault::Reset | LinkFault::Strand => Ok(()),
+            LinkFault::Cut | LinkFault::Hold | LinkFault::Reset | LinkFault::HalfOpen => Ok(()),
         }
     }
 }

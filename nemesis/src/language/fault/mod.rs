@@ -23,7 +23,6 @@ use crate::language::grudge::{Direction, Grudge};
 use crate::language::nodes::{Cluster, Node, NodeSet, NodeSetResolver, Pick};
 use crate::language::role::Roles;
 use crate::language::syntax::{Cursor, ParseError, impl_from_str_and_serde};
-use crate::language::verbs;
 use file_fault::FileFault;
 use link_fault::LinkFault;
 use node_fault::{NodeFault, Part};
@@ -176,11 +175,6 @@ impl Fault {
     /// Returns a fault that kills `nodes`.
     pub fn kill(nodes: impl Into<NodeSet>) -> Self {
         Fault::Shutdown(Shutdown::Kill, nodes.into())
-    }
-
-    /// Returns the fault's name in histories: the [original spelling](super::verbs) of its verb.
-    pub fn name(&self) -> &'static str {
-        crate::language::verbs::original(self.verb())
     }
 
     /// Returns the fault's keyword in a schedule: `heal`, `restart`, `add`, `remove`, `retire`,
@@ -345,7 +339,7 @@ impl Fault {
     }
 
     pub(crate) fn parse(cursor: &mut Cursor<'_>) -> Result<Self, ParseError> {
-        let word = verbs::current(cursor.peek());
+        let word = cursor.peek();
         if let Some(link_fault) = LinkFault::named(word) {
             cursor.advance();
             let links = Partition::parse(cursor)?;

@@ -16,22 +16,22 @@ pub enum NodeFault {
     /// The process is paused.
     Pause,
     /// Slow CPU: the process is paused repeatedly, so that it runs for only this share of the time.
-    Throttle(Percent),
+    SlowCpu(Percent),
     /// Out of memory: the process cannot allocate more, and exits when it tries to.
     Squeeze,
     /// Clock jump: the clock moves forward by this duration and keeps its rate. [`NodeFault::jump_back`]
     /// encodes a backward jump in this variant, and [`NodeFault::jump_ns`] decodes both directions.
-    Leap(Duration),
+    ClockJump(Duration),
     /// The clock runs at this percentage of its normal rate.
-    Drift(Percent),
+    ClockDrift(Percent),
     /// The clock alternates between 190% and 10% of its normal rate, each for this duration.
-    Strobe(Duration),
+    ClockStrobe(Duration),
     /// Slow disk: every write takes this much longer to become durable.
     Stall(Duration),
     /// Full disk: the next write fails, and the node stops.
-    Fill,
+    FullDisk,
     /// Fsync failure: the next sync fails, and the node stops. Unsynced data may be lost.
-    Balk,
+    FsyncFailure,
 }
 
 /// A percentage from 1 to 1000.
@@ -84,8 +84,8 @@ impl KeptFaults {
     /// replace each other. So do `full-disk` and `fsync-failure`, because both stop the node.
     pub fn contains(&self, node: Node, fault: NodeFault) -> bool {
         let kind = |fault| match fault {
-            NodeFault::Strobe(_) => NodeFault::Drift(Percent::WHOLE).verb(),
-            NodeFault::Balk => NodeFault::Fill.verb(),
+            NodeFault::ClockStrobe(_) => NodeFault::ClockDrift(Percent::WHOLE).verb(),
+            NodeFault::FsyncFailure => NodeFault::FullDisk.verb(),
             fault => fault.verb(),
         };
         self.iter().any(|(target, kept)| target == node && kind(kept) == kind(fault))
@@ -141,28 +141,28 @@ impl NodeFault {
     /// One fault of each kind, with placeholder parameters.
     const KINDS: [NodeFault; 9] = [
         NodeFault::Pause,
-        NodeFault::Throttle(Percent::WHOLE),
+        NodeFault::SlowCpu(Percent::WHOLE),
         NodeFault::Squeeze,
-        NodeFault::Leap(Duration::ZERO),
-        NodeFault::Drift(Percent::WHOLE),
-        NodeFault::Strobe(Duration::ZERO),
+        NodeFault::ClockJump(Duration::ZERO),
+        NodeFault::ClockDrift(Percent::WHOLE),
+        NodeFault::ClockStrobe(Duration::ZERO),
         NodeFault::Stall(Duration::ZERO),
-        NodeFault::Fill,
-        NodeFault::Balk,
+        NodeFault::FullDisk,
+        NodeFault::FsyncFailure,
     ];
 
     /// Returns the fault that sets the wall clock back by `by`. Monotonic clocks are unaffected.
     ///
-    /// The result is a [`NodeFault::Leap`] whose duration has wrapped around below zero, because
+    /// The result is a [`NodeFault::ClockJump`] whose duration has wrapped around below zero, because
     /// this enum is exhaustive and cannot get another variant.
     pub fn jump_back(by: Duration) -> Self {
-        NodeFault::Leap(Duration::MAX - by.min(JUMP_MAX))
+        NodeFault::ClockJump(Duration::MAX - by.min(JUMP_MAX))
     }
 
     /// Returns the size of a backward clock jump, or `None` for any other fault.
     pub fn backward_jump(self) -> Option<Duration> {
         match self {
-            NodeFault::Leap(by) => Some(Duration::MAX - by).filter(|back| *back <= JUMP_MAX),
+            NodeFault::ClockJump(by) => Some(Duration::MAX - by).filter(|back| *back <= JUMP_MAX),
             _ => None,
         }
     }
@@ -170,7 +170,7 @@ impl NodeFault {
     /// Returns the size of a clock jump in nanoseconds, which is negative for a backward jump.
     /// Returns `None` for any other fault.
     pub fn jump_ns(self) -> Option<i64> {
-        let NodeFault::Leap(by) = self else { return None };
+        let NodeFault::ClockJump(by) = self else { return None };
         let ns = |by: Duration| i64::try_from(by.as_nanos()).unwrap_or(i64::MAX);
         Some(self.backward_jump().map_or(ns(by), |back| -ns(back)))
     }
@@ -186,39 +186,36 @@ impl NodeFault {
         NodeFault::KINDS.into_iter().find(|kind| kind.verb() == verb)
     }
 
-    /// Returns the fault's name in histories: the [original spelling](crate::language::verbs) of its verb.
-    pub(crate) fn name(self) -> &'static str {
-        crate::language::verbs::original(self.verb())
-    }
-
     /// Returns the fault's keyword in a schedule, such as `pause`.
     pub fn verb(self) -> &'static str {
         match self {
             NodeFault::Pause => "pause",
-            NodeFault::Throttle(_) => "slow-cpu",
+            NodeFault::SlowCpu(_) => "slow-cpu",
             NodeFault::Squeeze => "squeeze",
-            NodeFault::Leap(_) => "clock-jump",
-            NodeFault::Drift(_) => "clock-drift",
-            NodeFault::Strobe(_) => "clock-strobe",
+            NodeFault::ClockJump(_) => "clock-jump",
+            NodeFault::ClockDrift(_) => "clock-drift",
+            NodeFault::ClockStrobe(_) => "clock-strobe",
             NodeFault::Stall(_) => "stall",
-            NodeFault::Fill => "full-disk",
-            NodeFault::Balk => "fsync-failure",
+            NodeFault::FullDisk => "full-disk",
+            NodeFault::FsyncFailure => "fsync-failure",
         }
     }
 
     /// Returns the component of the node that the fault affects: its process, clock or disk.
     pub fn part(self) -> Part {
         match self {
-            NodeFault::Pause | NodeFault::Throttle(_) | NodeFault::Squeeze => Part::Process,
-            NodeFault::Leap(_) | NodeFault::Drift(_) | NodeFault::Strobe(_) => Part::Clock,
-            NodeFault::Stall(_) | NodeFault::Fill | NodeFault::Balk => Part::Disk,
+            NodeFault::Pause | NodeFault::SlowCpu(_) | NodeFault::Squeeze => Part::Process,
+            NodeFault::ClockJump(_) | NodeFault::ClockDrift(_) | NodeFault::ClockStrobe(_) => {
+                Part::Clock
+            }
+            NodeFault::Stall(_) | NodeFault::FullDisk | NodeFault::FsyncFailure => Part::Disk,
         }
     }
 
     /// Returns `true` for out-of-memory, full-disk and fsync-failure faults. They have no effect
     /// until the node next allocates, writes or syncs, and then make it exit.
     pub fn exhausts_resource(self) -> bool {
-        matches!(self, NodeFault::Squeeze | NodeFault::Fill | NodeFault::Balk)
+        matches!(self, NodeFault::Squeeze | NodeFault::FullDisk | NodeFault::FsyncFailure)
     }
 
     /// Describes the fault as applied to the nodes in `names`.
@@ -227,21 +224,21 @@ impl NodeFault {
         let (noun_suffix, verb_suffix) = if names.contains(',') { ("s", "") } else { ("", "s") };
         match self {
             NodeFault::Pause => format!("{names} paused"),
-            NodeFault::Throttle(share) => {
+            NodeFault::SlowCpu(share) => {
                 format!("{names} limited to {share} of a processor's time")
             }
             NodeFault::Squeeze => format!("{names} cannot allocate more memory"),
-            NodeFault::Leap(by) => {
+            NodeFault::ClockJump(by) => {
                 let (direction, by) = self.backward_jump().map_or(("ahead", by), |by| ("back", by));
                 format!(
                     "clock{noun_suffix} of {names} jump{verb_suffix} {direction} by {}",
                     display_time(by)
                 )
             }
-            NodeFault::Drift(rate) => {
+            NodeFault::ClockDrift(rate) => {
                 format!("clock{noun_suffix} of {names} run{verb_suffix} at {rate} speed")
             }
-            NodeFault::Strobe(period) => {
+            NodeFault::ClockStrobe(period) => {
                 let period = display_time(period);
                 format!(
                     "clock{noun_suffix} of {names} run{verb_suffix} too fast and too slow in turns of {period}"
@@ -253,9 +250,11 @@ impl NodeFault {
                     display_time(by)
                 )
             }
-            NodeFault::Fill if noun_suffix.is_empty() => format!("disk of {names} is full"),
-            NodeFault::Fill => format!("disks of {names} are full"),
-            NodeFault::Balk => format!("disk{noun_suffix} of {names} fail{verb_suffix} to sync"),
+            NodeFault::FullDisk if noun_suffix.is_empty() => format!("disk of {names} is full"),
+            NodeFault::FullDisk => format!("disks of {names} are full"),
+            NodeFault::FsyncFailure => {
+                format!("disk{noun_suffix} of {names} fail{verb_suffix} to sync")
+            }
         }
     }
 
@@ -267,14 +266,17 @@ impl NodeFault {
     ) -> Result<(Self, NodeSet), ParseError> {
         let set = NodeSet::parse(cursor)?;
         let node_fault = match self {
-            NodeFault::Pause | NodeFault::Squeeze | NodeFault::Fill | NodeFault::Balk => self,
-            NodeFault::Throttle(_) => NodeFault::Throttle(cursor.parse_at_percent(99)?),
-            NodeFault::Leap(_) => match cursor.parse_by_signed_duration()? {
+            NodeFault::Pause
+            | NodeFault::Squeeze
+            | NodeFault::FullDisk
+            | NodeFault::FsyncFailure => self,
+            NodeFault::SlowCpu(_) => NodeFault::SlowCpu(cursor.parse_at_percent(99)?),
+            NodeFault::ClockJump(_) => match cursor.parse_by_signed_duration()? {
                 (true, by) => NodeFault::jump_back(by),
-                (false, by) => NodeFault::Leap(by),
+                (false, by) => NodeFault::ClockJump(by),
             },
-            NodeFault::Drift(_) => NodeFault::Drift(cursor.parse_at_percent(1000)?),
-            NodeFault::Strobe(_) => NodeFault::Strobe(cursor.parse_period()?),
+            NodeFault::ClockDrift(_) => NodeFault::ClockDrift(cursor.parse_at_percent(1000)?),
+            NodeFault::ClockStrobe(_) => NodeFault::ClockStrobe(cursor.parse_period()?),
             NodeFault::Stall(_) => NodeFault::Stall(cursor.parse_by_duration()?),
         };
         Ok((node_fault, set))
@@ -288,10 +290,15 @@ impl NodeFault {
             return write!(f, " by -{}", display_time(by));
         }
         match self {
-            NodeFault::Leap(by) | NodeFault::Stall(by) => write!(f, " by {}", display_time(by)),
-            NodeFault::Drift(rate) | NodeFault::Throttle(rate) => write!(f, " at {rate}"),
-            NodeFault::Strobe(period) => write!(f, " every {}", display_time(period)),
-            NodeFault::Pause | NodeFault::Squeeze | NodeFault::Fill | NodeFault::Balk => Ok(()),
+            NodeFault::ClockJump(by) | NodeFault::Stall(by) => {
+                write!(f, " by {}", display_time(by))
+            }
+            NodeFault::ClockDrift(rate) | NodeFault::SlowCpu(rate) => write!(f, " at {rate}"),
+            NodeFault::ClockStrobe(period) => write!(f, " every {}", display_time(period)),
+            NodeFault::Pause
+            | NodeFault::Squeeze
+            | NodeFault::FullDisk
+            | NodeFault::FsyncFailure => Ok(()),
         }
     }
 }

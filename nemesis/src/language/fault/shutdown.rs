@@ -8,24 +8,19 @@ pub enum Shutdown {
     /// The process is shut down gracefully.
     Stop,
     /// Power loss: the process stops, and some or all of its unsynced data is lost.
-    Unplug,
+    PowerLoss,
 }
 
 impl Shutdown {
     /// All kinds of shutdown.
-    pub const ALL: [Shutdown; 3] = [Shutdown::Kill, Shutdown::Stop, Shutdown::Unplug];
-
-    /// Returns the fault's name in histories: the [original spelling](crate::language::verbs) of its verb.
-    pub fn name(self) -> &'static str {
-        crate::language::verbs::original(self.verb())
-    }
+    pub const ALL: [Shutdown; 3] = [Shutdown::Kill, Shutdown::Stop, Shutdown::PowerLoss];
 
     /// Returns the fault's keyword in a schedule, such as `kill`.
     pub fn verb(self) -> &'static str {
         match self {
             Shutdown::Kill => "kill",
             Shutdown::Stop => "stop",
-            Shutdown::Unplug => "power-loss",
+            Shutdown::PowerLoss => "power-loss",
         }
     }
 
@@ -34,7 +29,7 @@ impl Shutdown {
         match self {
             Shutdown::Kill => "killed",
             Shutdown::Stop => "stopped",
-            Shutdown::Unplug => "lost power",
+            Shutdown::PowerLoss => "lost power",
         }
     }
 }

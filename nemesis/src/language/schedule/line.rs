@@ -159,7 +159,7 @@ impl ScheduleLine {
         match (&mut line.directive, &line.step.fault) {
             (
                 Some(Directive::When(when)),
-                Fault::Shutdown(Shutdown::Kill | Shutdown::Unplug, nodes),
+                Fault::Shutdown(Shutdown::Kill | Shutdown::PowerLoss, nodes),
             ) if matches!(*nodes.0, [Pick::Node(_)])
                 && *nodes == when.nodes
                 && when.lasts.is_none() =>

@@ -100,7 +100,7 @@ struct JournalHeader {
     boot: Option<String>,
     harness: Identity,
     pid_namespace: Option<PathBuf>,
-    /// Journals of earlier releases have none, and no faults.
+    /// A journal without an origin has no faults.
     origin: Option<Origin>,
 }
 

@@ -160,7 +160,7 @@ fn runs_section(comparison: &Comparison, place: &Path) -> Block {
     }
     let introduction = Text::from(describe_shared_inputs(comparison) + ". To repeat: ")
         + Text::code(&comparison.reproduce);
-    // An earlier release may have generated other faults from the same plan.
+    // Another build may have generated other faults from the same plan.
     let plan = Some(&comparison.plan).filter(|plan| plan.digest() == comparison.digest);
     let schedule = plan.map(|plan| Block::preformatted(plan.generate(plan.seed).1.to_string()));
     let data = Text::link_to_file("comparison.json", "comparison.json");

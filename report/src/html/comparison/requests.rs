@@ -8,7 +8,6 @@ use std::fmt::{self, Write};
 use rashomon_harness::internal::run::fault_log::FaultSpan;
 use rashomon_harness::internal::search::comparison::Comparison;
 use rashomon_harness::internal::search::comparison::summary::{StoreSummary, Timeline};
-use rashomon_nemesis::internal::language::verbs;
 
 use crate::comparison::was_staleness_measured;
 use crate::document::escape::escape_html;
@@ -88,8 +87,8 @@ fn draw_fault_names(page: &mut String, faults: &[FaultSpan], length_ns: f64) {
             r#"<svg x="{}" width="{}" height="{TEXT_HEIGHT}"><text class="tick" y="14"><title>{}</title>{}</text></svg>"#,
             Share(from),
             Share(next - from),
-            escape_html(verbs::to_current(&fault.asked)),
-            escape_html(verbs::current(&fault.kind)),
+            escape_html(&fault.asked),
+            escape_html(&fault.kind),
         );
     }
 }

@@ -9,7 +9,6 @@ use rashomon_checker::internal::history::operation::Outcome;
 use rashomon_harness::internal::results::statistics::Coverage;
 use rashomon_harness::internal::run::fault_log::{FaultSpan, LeaderChange};
 use rashomon_harness::internal::text::figures;
-use rashomon_nemesis::internal::language::verbs;
 
 use super::displayed_operations::DisplayedOperation;
 use super::nonlinear_axis::{BarSpan, HistoryPoint, NonlinearAxis};
@@ -191,7 +190,7 @@ impl<'a> FigureLayout<'a> {
                 continue;
             }
             let done = fault.done_text();
-            let candidates = [&*fault.sentence, &*done, verbs::current(&fault.kind)];
+            let candidates = [&*fault.sentence, &*done, fault.kind.as_str()];
             let fault_label = candidates.into_iter().find(|label| label.chars().count() <= room);
             let fault_label = fault_label
                 .map_or_else(|| truncate_with_ellipsis(&fault.sentence, room), str::to_owned);

@@ -18,7 +18,6 @@ use rashomon_harness::internal::run_files::run_dir::utc;
 use rashomon_harness::internal::text::figures::{self, many};
 use rashomon_harness::internal::workload::commands::properties::Properties;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_nemesis::internal::language::verbs;
 
 use super::Page;
 use super::timeline::operations::Operations;
@@ -146,7 +145,7 @@ impl<'a> SelectedLogs<'a> {
     fn interleaved_events(&self) -> Vec<(u64, &'static str, String)> {
         let mut events = Vec::new();
         for fault in self.page.coverage.actual_faults() {
-            let label = format!("{}: {}", verbs::current(&fault.kind), fault.sentence);
+            let label = format!("{}: {}", fault.kind, fault.sentence);
             events.push((fault.from_ns, "fault", label.clone()));
             events.extend(fault.to_ns.map(|to| (to, "fault", format!("end of {label}"))));
         }

@@ -10,7 +10,6 @@ use rashomon_harness::internal::run::fault_log::{FaultSpan, LeaderChange};
 use rashomon_harness::internal::run::final_readers::FINAL_READERS;
 use rashomon_harness::results::Results;
 use rashomon_nemesis::Node;
-use rashomon_nemesis::internal::language::verbs;
 use serde::Serialize;
 
 use super::axis_unit::AxisUnit;
@@ -85,7 +84,7 @@ impl ScriptData {
         let nodes = timeline_nodes(page, operations);
         let fault = |fault: &FaultSpan| FaultData {
             id: fault.id,
-            kind: replace_unsafe_chars(verbs::current(&fault.kind)),
+            kind: replace_unsafe_chars(fault.kind.as_str()),
             pattern: pattern_index(&fault.kind),
             words: replace_unsafe_chars(&fault.sentence),
             done: replace_unsafe_chars(&fault.done_text()),

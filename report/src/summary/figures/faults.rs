@@ -20,7 +20,7 @@ pub(in crate::summary) struct Faults {
     stores: Vec<StoreFaults>,
     /// The number of faults that took effect, which every release logged.
     effective: usize,
-    note_on_earlier_release: Option<Block>,
+    note_on_missing_measures: Option<Block>,
 }
 
 struct StoreFaults {
@@ -52,7 +52,7 @@ impl Faults {
         Faults {
             stores: stores.iter().filter(has_measures).map(StoreFaults::of).collect(),
             effective: runs.all.iter().map(effective).sum(),
-            note_on_earlier_release: runs.note_on_earlier_release("the kinds of their faults"),
+            note_on_missing_measures: runs.note_on_missing_measures("the kinds of their faults"),
         }
     }
 
@@ -80,7 +80,7 @@ impl Faults {
                  explains each one.",
             ));
         }
-        blocks.extend(self.note_on_earlier_release.clone());
+        blocks.extend(self.note_on_missing_measures.clone());
         blocks
     }
 }

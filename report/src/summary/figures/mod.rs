@@ -163,15 +163,14 @@ impl<'a> Runs<'a> {
         stores
     }
 
-    /// Returns a note that `what` is unknown for the runs that an earlier release logged, if there
-    /// are any.
-    fn note_on_earlier_release(&self, what: &str) -> Option<Block> {
-        let is_earlier =
+    /// Returns a note that `what` is unknown for the runs without measures, if there are any.
+    fn note_on_missing_measures(&self, what: &str) -> Option<Block> {
+        let lacks_measures =
             |run: &&Run<'_>| run.record.ending.is_verdict() && run.measures().is_none();
-        let earlier = self.all.iter().filter(is_earlier).count();
-        let runs = format!("{} of {}", count(earlier), many(self.all.len(), "run"));
-        let note = format!("An earlier release logged {runs}, and did not record {what}.");
-        (earlier > 0).then(|| Block::paragraph(note))
+        let unmeasured = self.all.iter().filter(lacks_measures).count();
+        let runs = format!("{} of {}", count(unmeasured), many(self.all.len(), "run"));
+        let note = format!("For {runs}, the log does not have {what}.");
+        (unmeasured > 0).then(|| Block::paragraph(note))
     }
 }
 

@@ -161,7 +161,7 @@ impl Performance {
                 ),
             ];
         }
-        performance.blocks.extend(runs.note_on_earlier_release("their availability and latency"));
+        performance.blocks.extend(runs.note_on_missing_measures("their availability and latency"));
         performance
     }
 }

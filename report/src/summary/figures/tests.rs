@@ -113,7 +113,7 @@ fn runs_of_an_earlier_release_are_not_shown_as_zeros_or_as_untested() {
     let plan = plan(&["raft"], 4);
     let mut lines = valid_runs(&plan, &Value::Null);
     let old = page(&plan, &lines);
-    assert_eq!(old.matches("An earlier release logged 4 of 4 runs").count(), 2, "{old}");
+    assert_eq!(old.matches("For 4 of 4 runs, the log does not have").count(), 2, "{old}");
     for absent in ["No fault was injected", "class=\"strip\"", "Never tested"] {
         assert!(!contents(&old).contains(absent), "{absent}");
     }

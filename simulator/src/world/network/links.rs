@@ -135,7 +135,7 @@ impl DegradedLink {
             LinkFault::Lose(chance) => self.loss = Some(chance),
             LinkFault::Limit(rate) => self.limit = Some(rate),
             LinkFault::Reset => self.reset_pending = true,
-            LinkFault::Strand => self.half_open_until = now.saturating_add(HALF_OPEN_TIMEOUT),
+            LinkFault::HalfOpen => self.half_open_until = now.saturating_add(HALF_OPEN_TIMEOUT),
             LinkFault::Cut | LinkFault::Hold => {}
         }
     }
@@ -230,7 +230,7 @@ mod tests {
 
     #[test]
     fn half_open_connection_drops_messages_until_it_times_out() {
-        let (mut links, mut rng) = links_with(LinkFault::Strand);
+        let (mut links, mut rng) = links_with(LinkFault::HalfOpen);
         assert_eq!(
             links.transmit(LINK, &1, 1_000 + HALF_OPEN_TIMEOUT - 1, &mut rng),
             LinkOutcome::Lost

@@ -82,33 +82,33 @@ impl<R: Replica, W> World<R, W> {
         let ns = |by: Duration| u64::try_from(by.as_nanos()).unwrap_or(u64::MAX / 4);
         match fault {
             NodeFault::Pause => node.faults.paused = true,
-            NodeFault::Throttle(share) => {
+            NodeFault::SlowCpu(share) => {
                 node.faults.throttle = Some(share);
                 node.faults.throttle_generation += 1;
                 let generation = node.faults.throttle_generation;
                 self.queue.push(now, Event::Throttle { node: id, generation });
             }
             NodeFault::Squeeze => node.faults.out_of_memory = true,
-            NodeFault::Leap(by) => match (fault.backward_jump(), &mut node.running) {
+            NodeFault::ClockJump(by) => match (fault.backward_jump(), &mut node.running) {
                 (Some(back), Some(running)) => {
                     node.faults.wall_clock_lag += back;
                     running.core.set_wall_clock_lag(node.faults.wall_clock_lag);
                 }
                 _ => node.clock.jump(now, ns(by)),
             },
-            NodeFault::Drift(clock_rate) => {
+            NodeFault::ClockDrift(clock_rate) => {
                 (node.faults.clock_rate, node.faults.strobe) = (clock_rate, None);
                 node.clock.change_rate(now, rate_error_ppm(clock_rate));
             }
-            NodeFault::Strobe(by) => {
+            NodeFault::ClockStrobe(by) => {
                 node.faults.strobe = Some(ns(by).max(1));
                 node.faults.strobe_generation += 1;
                 let generation = node.faults.strobe_generation;
                 self.queue.push(now, Event::StrobePhase { node: id, generation, slow: false });
             }
             NodeFault::Stall(by) => node.faults.fsync_delay = ns(by),
-            NodeFault::Fill => node.faults.disk_full = true,
-            NodeFault::Balk => node.faults.fsync_fails = true,
+            NodeFault::FullDisk => node.faults.disk_full = true,
+            NodeFault::FsyncFailure => node.faults.fsync_fails = true,
         }
         if fault.part() == Part::Clock {
             self.reschedule_timers(id);
@@ -134,7 +134,7 @@ impl<R: Replica, W> World<R, W> {
             let is_kept = |fault| kept.contains(Node(id.0), fault);
             match part {
                 Part::Process => {
-                    node.faults.throttle.take_if(|share| !is_kept(NodeFault::Throttle(*share)));
+                    node.faults.throttle.take_if(|share| !is_kept(NodeFault::SlowCpu(*share)));
                     node.faults.out_of_memory &= is_kept(NodeFault::Squeeze);
                     if !is_kept(NodeFault::Pause)
                         && std::mem::take(&mut node.faults.paused)
@@ -143,7 +143,7 @@ impl<R: Replica, W> World<R, W> {
                         self.queue.push(node.busy_until.max(now), Event::Resume { node: id });
                     }
                 }
-                Part::Clock if is_kept(NodeFault::Drift(Percent::WHOLE)) => {}
+                Part::Clock if is_kept(NodeFault::ClockDrift(Percent::WHOLE)) => {}
                 Part::Clock => {
                     let was_strobing = node.faults.strobe.take().is_some();
                     if was_strobing || node.faults.clock_rate != Percent::WHOLE {
@@ -156,12 +156,12 @@ impl<R: Replica, W> World<R, W> {
                     if !is_kept(NodeFault::Stall(Duration::ZERO)) {
                         node.faults.fsync_delay = 0;
                     }
-                    node.faults.disk_full &= is_kept(NodeFault::Fill);
-                    node.faults.fsync_fails &= is_kept(NodeFault::Balk);
+                    node.faults.disk_full &= is_kept(NodeFault::FullDisk);
+                    node.faults.fsync_fails &= is_kept(NodeFault::FsyncFailure);
                 }
             }
             let lacked = &mut self.nodes[node_index(id)].faults.lacked_resource;
-            let still_lacks = is_kept(NodeFault::Squeeze) || is_kept(NodeFault::Fill);
+            let still_lacks = is_kept(NodeFault::Squeeze) || is_kept(NodeFault::FullDisk);
             if lacked.take_if(|resource| *resource == part && !still_lacks).is_some() {
                 restarted += 1;
                 self.start(id)?;

@@ -14,22 +14,22 @@ fn faults() -> Vec<NodeFault> {
     let (percent, ms) = (|it| Percent::new(it).expect("a percentage"), Duration::from_millis);
     vec![
         NodeFault::Pause,
-        NodeFault::Throttle(percent(10)),
-        NodeFault::Throttle(percent(50)),
+        NodeFault::SlowCpu(percent(10)),
+        NodeFault::SlowCpu(percent(50)),
         NodeFault::Squeeze,
-        NodeFault::Leap(ms(300)),
-        NodeFault::Drift(percent(150)),
-        NodeFault::Strobe(ms(20)),
-        NodeFault::Strobe(ms(270)),
+        NodeFault::ClockJump(ms(300)),
+        NodeFault::ClockDrift(percent(150)),
+        NodeFault::ClockStrobe(ms(20)),
+        NodeFault::ClockStrobe(ms(270)),
         NodeFault::Stall(ms(40)),
-        NodeFault::Fill,
-        NodeFault::Balk,
+        NodeFault::FullDisk,
+        NodeFault::FsyncFailure,
     ]
 }
 
 /// Returns `true` if injecting one of the faults replaces the other by design.
 fn replace_each_other(one: NodeFault, other: NodeFault) -> bool {
-    let sets_rate = |fault| matches!(fault, NodeFault::Drift(_) | NodeFault::Strobe(_));
+    let sets_rate = |fault| matches!(fault, NodeFault::ClockDrift(_) | NodeFault::ClockStrobe(_));
     one.verb() == other.verb() || sets_rate(one) && sets_rate(other)
 }
 
@@ -39,13 +39,13 @@ fn measure(world: &World<Single, ()>, fault: NodeFault) -> u64 {
     let read = |time| node.clock.read(time).as_nanos() as u64;
     match fault {
         NodeFault::Pause => node.faults.paused.into(),
-        NodeFault::Throttle(_) => (node.busy_until > now).into(),
+        NodeFault::SlowCpu(_) => (node.busy_until > now).into(),
         NodeFault::Squeeze => node.faults.out_of_memory.into(),
-        NodeFault::Leap(_) => read(now),
-        NodeFault::Drift(_) | NodeFault::Strobe(_) => read(now + MILLISECOND) - read(now),
+        NodeFault::ClockJump(_) => read(now),
+        NodeFault::ClockDrift(_) | NodeFault::ClockStrobe(_) => read(now + MILLISECOND) - read(now),
         NodeFault::Stall(_) => node.faults.fsync_delay,
-        NodeFault::Fill => node.faults.disk_full.into(),
-        NodeFault::Balk => node.faults.fsync_fails.into(),
+        NodeFault::FullDisk => node.faults.disk_full.into(),
+        NodeFault::FsyncFailure => node.faults.fsync_fails.into(),
     }
 }
 

@@ -94,17 +94,17 @@ impl FaultConditions {
             Action::Link(_, grudge) => {
                 (Partition, grudge.links().flat_map(|(from, to)| [from, to]).collect())
             }
-            Action::Node(NodeFault::Pause | NodeFault::Throttle(_), nodes) => {
-                (Pause, nodes.clone())
-            }
+            Action::Node(NodeFault::Pause | NodeFault::SlowCpu(_), nodes) => (Pause, nodes.clone()),
             Action::Node(NodeFault::Squeeze, nodes) => (LowMemory, nodes.clone()),
-            Action::Node(NodeFault::Fill | NodeFault::Balk, nodes) => (FullDisk, nodes.clone()),
+            Action::Node(NodeFault::FullDisk | NodeFault::FsyncFailure, nodes) => {
+                (FullDisk, nodes.clone())
+            }
             Action::Node(fault, nodes) if fault.part() == Part::Clock => (Clock, nodes.clone()),
             Action::File(fault, nodes) if *fault != FileFault::Save => {
                 (DamagedFiles, nodes.clone())
             }
             Action::Shutdown(Shutdown::Stop, nodes) => (Stopping, nodes.clone()),
-            Action::Shutdown(Shutdown::Unplug, nodes) => (PowerLoss, nodes.clone()),
+            Action::Shutdown(Shutdown::PowerLoss, nodes) => (PowerLoss, nodes.clone()),
             Action::Restart(nodes) => {
                 return self.0.retain(|(node, it), _| {
                     !matches!(it, Stopping | PowerLoss | InjectedIoError) || !nodes.contains(node)
@@ -176,12 +176,12 @@ mod tests {
             fault_conditions.of(Node(1), Instant::now() + delay)
         };
         let (soon, later) = (Duration::ZERO, GRACE_PERIOD * 2);
-        assert_eq!(after("fill n1; cut n2 -> n1", later), [Partition, FullDisk]);
-        assert_eq!(after("fill n1; clear", soon), [FullDisk]);
-        assert_eq!(after("fill n1; clear", later), []);
-        assert_eq!(after("fill n2; kill n1; save n1", soon), []);
+        assert_eq!(after("full-disk n1; cut n2 -> n1", later), [Partition, FullDisk]);
+        assert_eq!(after("full-disk n1; clear", soon), [FullDisk]);
+        assert_eq!(after("full-disk n1; clear", later), []);
+        assert_eq!(after("full-disk n2; kill n1; save n1", soon), []);
         assert_eq!(after("flip n1; restart n1; clear", later), [DamagedFiles]);
-        assert_eq!(after("unplug n1", later), [PowerLoss]);
-        assert_eq!(after("unplug n1; restart n1", soon), []);
+        assert_eq!(after("power-loss n1", later), [PowerLoss]);
+        assert_eq!(after("power-loss n1; restart n1", soon), []);
     }
 }

@@ -213,7 +213,7 @@ impl Monitor {
             state.terms.disable();
             state.losses.insert(DataLossFault::DamagedFiles);
         }
-        if matches!(&applied, Action::Shutdown(Shutdown::Unplug, _)) {
+        if matches!(&applied, Action::Shutdown(Shutdown::PowerLoss, _)) {
             state.losses.insert(DataLossFault::PowerLoss);
         }
     }
@@ -449,7 +449,7 @@ mod tests {
         let mut log = tempfile::NamedTempFile::new().unwrap();
         let monitor = Monitor::new(Rules::with_patterns(&["^panic"]));
         monitor.watch(N1, log.path().to_owned(), None);
-        monitor.after_action(&Outcome::of(&"unplug n1".parse().unwrap()));
+        monitor.after_action(&Outcome::of(&"power-loss n1".parse().unwrap()));
         writeln!(log, "panic: I/O error").unwrap();
         assert_eq!(messages(&monitor, &[]), [""; 0]);
         monitor.after_action(&Outcome::of(&"restart n1".parse().unwrap()));
@@ -498,8 +498,8 @@ mod tests {
     #[cfg(target_os = "linux")]
     fn a_replica_finding_is_waived_only_after_a_fault_that_may_lose_data() {
         for (action, excused, is_waived) in [
-            ("unplug n1", DataLossFault::PowerLoss, true),
-            ("unplug n1", DataLossFault::DamagedFiles, false),
+            ("power-loss n1", DataLossFault::PowerLoss, true),
+            ("power-loss n1", DataLossFault::DamagedFiles, false),
             ("kill n1", DataLossFault::PowerLoss, false),
         ] {
             let monitor = Monitor::default();

@@ -133,7 +133,7 @@ fn an_exit_is_excused_if_the_policy_covers_it_and_an_outage_explains_it() {
         ("cut n1 -> n2", true),
         ("pause n1", true),
         ("kill n3", false),
-        ("leap n2 by 1s", false),
+        ("clock-jump n2 by 1s", false),
         ("kill n1; restart n1", false),
     ];
     for (policy, [covers_success, covers_failure]) in policies {
@@ -233,9 +233,9 @@ fn healing_does_not_rerun_a_helper_that_failed_and_then_completed() {
 fn a_policy_does_not_apply_to_an_exit_that_a_fault_caused() {
     for (steps, log, findings, will_restart) in [
         ("kill n2; stop n1", "connection refused", 0, false),
-        ("kill n2; fill n1", "no space left", 1, false),
-        ("kill n2; fill n1", "two leaders", 1, false),
-        ("kill n2; fill n1", "connection refused", 0, true),
+        ("kill n2; full-disk n1", "no space left", 1, false),
+        ("kill n2; full-disk n1", "two leaders", 1, false),
+        ("kill n2; full-disk n1", "connection refused", 0, true),
     ] {
         let mut services = Services::new(RestartPolicy::Always).after(steps);
         assert_eq!(services.exit(log, FAILURE).len(), findings, "{steps}: {log}");

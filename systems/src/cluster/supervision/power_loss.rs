@@ -86,7 +86,7 @@ impl PowerLossEvidence {
                 }
             }
         }
-        let Action::Shutdown(Shutdown::Unplug, nodes) = action else { return Vec::new() };
+        let Action::Shutdown(Shutdown::PowerLoss, nodes) = action else { return Vec::new() };
         let (mut findings, mut dropped, mut observed) = (Vec::new(), Vec::new(), String::new());
         let (mut took_effect, mut is_simulated) = (false, false);
         let mut discards_early_data = false;

@@ -200,7 +200,7 @@ impl LinkFaults {
             LinkFault::Limit(rate) => self.limit = Some(rate),
             // The simulated network has no connections, so a fault that would break a connection
             // drops one message instead.
-            LinkFault::Reset | LinkFault::Strand => self.drops_next = true,
+            LinkFault::Reset | LinkFault::HalfOpen => self.drops_next = true,
         }
     }
 

@@ -192,7 +192,7 @@ impl<'a> Audit<'a> {
             "tombstones" => {
                 self.case.history.operations().any(|op| op.f() == "write" && op.input().is_nil())
             }
-            "unsynced" if !is_built_in => self.faults().any(|fault| fault.kind == "unplug"),
+            "unsynced" if !is_built_in => self.faults().any(|fault| fault.kind == "power-loss"),
             "unsynced" | "amnesia" => self.faults().any(is_shutdown),
             "membership" => {
                 has(|it| matches!(it, Action::Add(_) | Action::Remove(_) | Action::Retire(_)))
@@ -362,9 +362,12 @@ fn describes(fault: &FaultSpan, phrase: &str) -> bool {
         }
         Some(Action::Shutdown(..)) => &["down"],
         Some(Action::Node(NodeFault::Pause, _)) => &["paused"],
-        Some(Action::Node(NodeFault::Throttle(_), _)) => &["CPU"],
+        Some(Action::Node(NodeFault::SlowCpu(_), _)) => &["CPU"],
         Some(Action::Node(NodeFault::Squeeze, _)) => &["memory"],
-        Some(Action::Node(NodeFault::Stall(_) | NodeFault::Fill | NodeFault::Balk, _)) => &["disk"],
+        Some(Action::Node(
+            NodeFault::Stall(_) | NodeFault::FullDisk | NodeFault::FsyncFailure,
+            _,
+        )) => &["disk"],
         Some(Action::Node(..)) => &["had a clock"],
         Some(_) => &[],
         None => return phrase == format!("had a fault ({})", fault.kind.replace('-', " ")),

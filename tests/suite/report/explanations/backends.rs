@@ -16,7 +16,7 @@ const HISTORY: &str = r#"{"process":0,"type":"invoke","f":"read","value":null,"n
 {"process":1,"type":"ok","f":"write","value":1,"node":"n1","time":1010ms}
 {"process":"nemesis","type":"info","f":"VERB","value":{"fault":1,"asked":"VERB n2","done":"VERB n2","sentence":""},"time":1500ms}
 {"process":2,"type":"invoke","f":"read","value":null,"node":"n1","time":2000ms}
-{"process":"nemesis","type":"info","f":"heal","value":{"fault":1,"bit":true,"observed":""},"time":2100ms}
+{"process":"nemesis","type":"info","f":"heal","value":{"fault":1,"took_effect":true,"observed":""},"time":2100ms}
 {"process":2,"type":"ok","f":"read","value":null,"node":"n1","time":2200ms}
 "#;
 
@@ -43,9 +43,9 @@ fn explain(verb: &str, first_server: &str) -> (String, bool) {
 #[test]
 fn a_fault_of_a_node_that_no_client_uses_is_described() {
     for (verb, first_server, expected) in [
-        ("unplug", "n1", [true, true]),
+        ("power-loss", "n1", [true, true]),
         ("kill", "n1", [true, false]),
-        ("unplug", "n2", [false; 2]),
+        ("power-loss", "n2", [false; 2]),
     ] {
         let (text, suspects_syncing) = explain(verb, first_server);
         let names_outage = text.contains("n2 was down from 1.50 s to 2.10 s.");

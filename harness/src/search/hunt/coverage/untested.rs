@@ -71,7 +71,7 @@ pub(in crate::search::hunt) fn missing_faults(
     effective: &BTreeMap<String, usize>,
 ) -> Option<Finding> {
     let has_faults = !choices.faults.is_empty();
-    // The log of an earlier release has no reasons, and keeps the verdict that it had.
+    // A stored log without reasons keeps the verdict that it had.
     let is_exempt = choices.is_fault_free || choices.omitted.is_empty();
     let counts = |kind: &String| kind != SUSPEND && !(has_faults && kind.starts_with("admin "));
     if is_exempt || effective.keys().any(counts) {

@@ -27,9 +27,8 @@ pub(crate) enum Activity {
     MembershipChange,
     /// One of the user's commands, which runs inside a node.
     Command(String),
-    /// Background work on these files. Only the logs of earlier releases have this and the next.
-    RareCalls(String),
-    RareLogLines,
+    /// An activity of a stored drill that no hunt provokes, by its name.
+    Other(String),
 }
 
 impl Activity {
@@ -101,8 +100,7 @@ impl fmt::Display for Activity {
             Activity::LeaderChange => f.write_str("leader change"),
             Activity::MembershipChange => f.write_str("membership change"),
             Activity::Command(name) => write!(f, "command {name}"),
-            Activity::RareCalls(files) => write!(f, "rare calls on {files}"),
-            Activity::RareLogLines => f.write_str("rare log lines"),
+            Activity::Other(name) => f.write_str(name),
         }
     }
 }

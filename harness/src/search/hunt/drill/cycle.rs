@@ -123,7 +123,7 @@ pub(super) fn mix_crashes(steps: &mut [Step], rng: &mut ChaCha8Rng) {
         // A crash point and its fallback have the same kind.
         is_armed = step.crash_point().is_some() || is_armed && !step.waits_for_crash_point();
         match &mut step.step.fault {
-            Fault::Shutdown(kind @ Shutdown::Kill, _) if cuts_power => *kind = Shutdown::Unplug,
+            Fault::Shutdown(kind @ Shutdown::Kill, _) if cuts_power => *kind = Shutdown::PowerLoss,
             Fault::Restart(_) if step.directive.is_none() && !is_armed => {
                 cuts_power ^= rng.random_bool(CRASH_CHANGE_SHARE);
             }

@@ -30,7 +30,7 @@ pub(super) const CYCLES_MAX: u64 = 150;
 pub(crate) struct Drill {
     /// The activity that is interrupted.
     pub(crate) activity: Activity,
-    /// An overlapping activity, which only the logs of earlier releases have.
+    /// An overlapping activity. Only a stored drill can have one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) beside: Option<Activity>,
     pub(crate) method: Method,
@@ -62,12 +62,10 @@ pub(crate) enum Method {
     /// The activity runs to its end, and races with the clients.
     Uninterrupted,
     /// Kills and power losses at random times.
-    #[serde(alias = "random-kills", alias = "random-power-losses")]
     RandomCrashes,
     /// The node is stopped, paused or cut off at a random time.
     Outages,
     /// Kills and power losses at one step after another. The following methods are aimed at steps too.
-    #[serde(alias = "kills", alias = "power-losses")]
     Crashes,
     DiskErrors,
     /// The activity's thread is held, and then goes on.

@@ -72,7 +72,7 @@ fn each_fault_is_attributed_to_its_own_step() {
     let schedule: Schedule = text.parse().unwrap();
     let (steps, plan) = (schedule.typed_lines(), FaultPlan::Given(schedule.clone()));
     assert_eq!(steps.len(), 7);
-    let kinds = ["unplug", "kill", "kill", "admin", "custom", "crash-point", "crash-point"];
+    let kinds = ["power-loss", "kill", "kill", "admin", "custom", "crash-point", "crash-point"];
     let span = |(index, kind): (usize, &str)| {
         let (step, text) = (&schedule.steps()[index], schedule.step_text(index).unwrap());
         let asked = if schedule.directive(index).is_some() { text } else { step.fault.to_string() };

@@ -7,7 +7,6 @@ pub(crate) mod store_config;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use rashomon_nemesis::internal::language::verbs;
 use rashomon_nemesis::{FaultKind, FaultKinds};
 use serde::{Deserialize, Serialize};
 
@@ -15,7 +14,7 @@ use super::drill::activity::Activity;
 use super::generate::{DRILL, NO_FAULTS, RANDOM_WALK};
 use super::timeline::step::StepExt;
 use super::trial::Varied;
-use crate::judge::fault_kinds::{self, POWER_LOSS};
+use crate::judge::fault_kinds;
 use crate::plan::request::{checked_timeout_ms, profile};
 use crate::plan::store_name::as_given;
 use crate::system::variation::Variation;
@@ -58,12 +57,6 @@ pub(super) fn drill_weight(workload: WorkloadName) -> u32 {
         "long-watch" | "log" => 8 * workload_weight(workload),
         _ => workload_weight(workload),
     }
-}
-
-/// Returns the name under which the fault `verb` is stored in [`Choices::faults`]. This is the
-/// verb's name in the first release, except that `power-loss` is stored unchanged.
-pub(super) fn stored_fault_name(verb: &str) -> String {
-    if verb == POWER_LOSS { verb } else { verbs::original(verb) }.to_owned()
 }
 
 /// Returns the system with a given name and settings.
@@ -254,7 +247,7 @@ impl Space {
             for step in &target.steps {
                 match step.admin_action() {
                     Some(action) => choices.admin_actions.insert(action.to_owned()),
-                    None => choices.faults.insert(stored_fault_name(step.verb())),
+                    None => choices.faults.insert(step.verb().to_owned()),
                 };
                 absent.remove(step.kind().unwrap_or_default().as_str());
             }

@@ -54,7 +54,7 @@ impl Omission {
             return Some(Omission::new(&reason, remedy.unwrap_or("see docs/faults.md")));
         }
         match fault {
-            Fault::Shutdown(Shutdown::Unplug, _) => {
+            Fault::Shutdown(Shutdown::PowerLoss, _) => {
                 let guarantees = &profile.guarantees;
                 let is_durable = guarantees.linearizable
                     || guarantees.isolation.is_some()

@@ -94,17 +94,17 @@ fn all_faults() -> impl Iterator<Item = Fault> {
         LinkFault::Lose(share),
         LinkFault::Limit(rate),
         LinkFault::Reset,
-        LinkFault::Strand,
+        LinkFault::HalfOpen,
     ];
     let of_nodes = [
         NodeFault::Pause,
-        NodeFault::Throttle(share),
-        NodeFault::Leap(time),
-        NodeFault::Drift(share),
-        NodeFault::Strobe(time),
+        NodeFault::SlowCpu(share),
+        NodeFault::ClockJump(time),
+        NodeFault::ClockDrift(share),
+        NodeFault::ClockStrobe(time),
         NodeFault::Stall(time),
-        NodeFault::Fill,
-        NodeFault::Balk,
+        NodeFault::FullDisk,
+        NodeFault::FsyncFailure,
     ];
     (Shutdown::ALL.map(|it| Fault::Shutdown(it, nodes())).into_iter())
         .chain(links.map(|it| Fault::Link(it, Partition::Ring)))

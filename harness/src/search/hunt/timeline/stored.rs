@@ -129,7 +129,7 @@ mod tests {
             assert_eq!(serde_json::to_string(&StoredStep::of(&step)).unwrap(), json);
         }
         let old: StoredStep =
-            serde_json::from_str(r#"{"at":1000,"action":"drift n1 at 25%"}"#).unwrap();
+            serde_json::from_str(r#"{"at":1000,"action":"clock-drift n1 at 25%"}"#).unwrap();
         assert_eq!(old.to_step().unwrap().to_string(), "at 1s clock-drift n1 at 25%");
     }
 }

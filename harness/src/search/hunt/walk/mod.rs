@@ -320,15 +320,15 @@ impl<'a> Walk<'a> {
 
     fn vary_node_fault(&mut self, fault: NodeFault) -> NodeFault {
         match fault {
-            NodeFault::Throttle(_) => NodeFault::Throttle(self.random_percent(3, 60)),
-            NodeFault::Leap(_) if self.rng.random() => {
-                NodeFault::Leap(self.random_duration(1_000_000))
+            NodeFault::SlowCpu(_) => NodeFault::SlowCpu(self.random_percent(3, 60)),
+            NodeFault::ClockJump(_) if self.rng.random() => {
+                NodeFault::ClockJump(self.random_duration(1_000_000))
             }
             // A timer on a clock that has jumped back must still expire during the recovery.
-            NodeFault::Leap(_) => NodeFault::jump_back(self.random_duration(5_000)),
-            NodeFault::Drift(_) => NodeFault::Drift(self.random_percent(10, 500)),
-            NodeFault::Strobe(_) => {
-                NodeFault::Strobe(self.random_duration(self.target.election_time))
+            NodeFault::ClockJump(_) => NodeFault::jump_back(self.random_duration(5_000)),
+            NodeFault::ClockDrift(_) => NodeFault::ClockDrift(self.random_percent(10, 500)),
+            NodeFault::ClockStrobe(_) => {
+                NodeFault::ClockStrobe(self.random_duration(self.target.election_time))
             }
             NodeFault::Stall(_) => {
                 NodeFault::Stall(self.random_duration(self.target.election_time))

@@ -149,7 +149,7 @@ fn is_scheduled(fault: &Fault) -> bool {
             fault,
             Fault::Shutdown(Shutdown::Kill, _)
                 | Fault::Link(LinkFault::Cut | LinkFault::Hold | LinkFault::Slow(_), _)
-                | Fault::Node(NodeFault::Pause | NodeFault::Leap(_) | NodeFault::Stall(_), _)
+                | Fault::Node(NodeFault::Pause | NodeFault::ClockJump(_) | NodeFault::Stall(_), _)
         )
 }
 

@@ -164,7 +164,7 @@ impl Switch {
                 }
                 Ok(())
             }
-            LinkFault::Strand => {
+            LinkFault::HalfOpen => {
                 for link in links {
                     let severed = half_open::make_half_open(network, link).await?;
                     *link_faults.half_open.entry(link).or_default() += severed;

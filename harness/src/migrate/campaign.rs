@@ -1,0 +1,83 @@
+//! The plans and logs of campaigns and hunts, and the campaign files that users write.
+
+use serde_json::{Value, json};
+
+use super::verbs::{upgrade_command, upgrade_schedule};
+use super::{JsonObject, change_text, elements, for_each_object};
+
+/// Converts a `campaign.json`. A campaign is resumed only if its commands equal those that are
+/// printed now, so their verbs are converted too.
+pub(crate) fn upgrade_plan(plan: &mut Value) {
+    for list in ["parts", "bases"] {
+        for part in elements(plan.get_mut(list)) {
+            change_text(part.get_mut("command"), upgrade_command);
+        }
+    }
+    if plan["bases"].as_array().is_none_or(Vec::is_empty) {
+        let mut bases = plan["parts"].clone();
+        for basis in elements(Some(&mut bases)).filter(|basis| basis.is_object()) {
+            basis["id"] = "".into();
+            basis["inputs"] = json!({});
+            basis["has_unseen_inputs"] = false.into();
+        }
+        plan["bases"] = bases;
+    }
+}
+
+/// Converts a line of a `runs.jsonl`.
+pub(crate) fn upgrade_line(line: &mut Value) {
+    change_text(line.get_mut("command"), upgrade_command);
+    let Some(hunt) = line.get_mut("hunt") else { return };
+    for verb in elements(hunt.pointer_mut("/choices/faults")) {
+        change_text(Some(verb), upgrade_schedule);
+    }
+    for_each_object(hunt, &|object| {
+        change_text(object.get_mut("action"), upgrade_schedule);
+        change_text(object.get_mut("anomaly"), upgrade_anomaly);
+        if object.contains_key("activity") {
+            upgrade_drill(object);
+        }
+    });
+}
+
+/// Converts the title of an anomaly. `lost writes` was once `no lost writes broken`, and then
+/// `no lost writes violated`.
+fn upgrade_anomaly(title: &str) -> String {
+    let Some(guarantee) = title.strip_suffix(" broken").or(title.strip_suffix(" violated")) else {
+        return title.to_owned();
+    };
+    guarantee.strip_prefix("no ").map_or_else(|| format!("{guarantee} violated"), str::to_owned)
+}
+
+fn upgrade_drill(drill: &mut JsonObject) {
+    change_text(drill.get_mut("method"), |method| {
+        match method {
+            "random-kills" | "random-power-losses" => "random-crashes",
+            "kills" | "power-losses" => "crashes",
+            current => current,
+        }
+        .to_owned()
+    });
+    for field in ["activity", "beside"] {
+        let Some(activity) = drill.get_mut(field) else { continue };
+        if *activity == "rare-log-lines" {
+            *activity = json!({ "other": "rare log lines" });
+        } else if let Some(files) = activity["rare-calls"].as_str() {
+            *activity = json!({ "other": format!("rare calls on {files}") });
+        }
+    }
+}
+
+/// Converts the `value` of the `option` in a campaign file.
+pub fn upgrade_option(option: &str, value: &str) -> String {
+    match option {
+        // A value without a space names a file.
+        "schedule" if value.contains(' ') => upgrade_schedule(value),
+        "nemesis" => {
+            let kinds =
+                value.split(',').map(|kind| if kind.trim() == "network" { "link" } else { kind });
+            kinds.collect::<Vec<_>>().join(",")
+        }
+        _ => value.to_owned(),
+    }
+}

@@ -1,0 +1,115 @@
+//! `results.json`, and the results of a run inside other files.
+
+use rashomon_checker::VerdictKind;
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind, Findings};
+use rashomon_checker::internal::verdict::guarantees::{LINEARIZABLE, Row};
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+use serde_json::{Value, json};
+
+use super::history::UNSCHEDULED_KINDS;
+use super::verbs::{upgrade_command, upgrade_schedule};
+use super::{change_text, elements, for_each_object, plan, rename};
+
+/// The fields that format 1 named differently, as `(sibling, old name, current name)`. A rename
+/// applies only to the objects that also have the field `sibling`.
+const RENAMED_FIELDS: [(&str, &str, &str); 8] = [
+    ("verdict", "promise", "guarantee"),
+    ("held", "promised", "given"),
+    ("verdict", "promised", "given"),
+    ("asked", "bit", "took_effect"),
+    ("asked", "bit_ns", "took_effect_ns"),
+    ("model", "promises", "guarantees"),
+    ("ladder", "contract", "guarantees"),
+    ("seeds", "unpromised", "not_guaranteed"),
+];
+
+/// Converts the results of a run to the current format.
+pub(crate) fn upgrade(results: &mut Value) {
+    if results["schema"] == 1 {
+        rename_fields(results);
+    }
+    if let Some(plan) = results.get_mut("plan") {
+        plan::upgrade(plan);
+    }
+    elements(results.pointer_mut("/coverage/faults")).for_each(upgrade_fault);
+    change_text(results.get_mut("reproduce"), upgrade_command);
+    add_finding_of_verdict(results);
+    if results["verdict"] == json!(VerdictKind::Valid) {
+        change_text(results.get_mut("why"), |why| without_expected_anomaly(why).to_owned());
+    }
+}
+
+fn rename_fields(results: &mut Value) {
+    for_each_object(results, &|object| {
+        for (sibling, old, current) in RENAMED_FIELDS {
+            if object.contains_key(sibling) {
+                rename(object, old, current);
+            }
+        }
+    });
+}
+
+fn upgrade_fault(fault: &mut Value) {
+    if UNSCHEDULED_KINDS.iter().any(|kind| fault["kind"] == *kind) {
+        fault["unscheduled"] = true.into();
+    }
+    for field in ["kind", "asked", "done"] {
+        change_text(fault.get_mut(field), upgrade_schedule);
+    }
+}
+
+/// The fields from which formats 1 and 2 explain a verdict.
+#[derive(Deserialize)]
+struct StoredVerdict {
+    verdict: VerdictKind,
+    #[serde(default)]
+    untested: bool,
+    why: String,
+    /// The counterexample to linearizability.
+    finding: Option<IgnoredAny>,
+    guarantees: Vec<Row>,
+    recovery: StoredRecovery,
+}
+
+#[derive(Deserialize)]
+struct StoredRecovery {
+    missing: Option<IgnoredAny>,
+}
+
+/// Gives results without a list of findings the finding behind their verdict.
+fn add_finding_of_verdict(results: &mut Value) {
+    if results.get("findings").is_some() {
+        return;
+    }
+    // Reading the converted file reports what is wrong with it.
+    let Ok(stored) = StoredVerdict::deserialize(&*results) else { return };
+    let findings = Findings::of_rows(&stored.guarantees);
+    if findings.verdict() == stored.verdict {
+        return;
+    }
+    let claims_linearizability =
+        stored.guarantees.iter().all(|row| row.given || row.guarantee != LINEARIZABLE);
+    let finding = |kind| Finding::new(kind, &stored.why);
+    let decisive = match stored.verdict {
+        VerdictKind::Valid => return,
+        VerdictKind::Unknown if stored.untested => finding(FindingKind::NotExercised),
+        VerdictKind::Unknown => finding(FindingKind::Undecided),
+        _ if stored.finding.is_some() && claims_linearizability => {
+            finding(FindingKind::Guarantee).named(LINEARIZABLE)
+        }
+        _ if stored.recovery.missing.is_some() => finding(FindingKind::NotRecovered),
+        VerdictKind::Violation => {
+            let invariant = stored.why.split_once(':').map_or("unnamed", |(name, _)| name);
+            finding(FindingKind::Invariant).named(invariant)
+        }
+    };
+    results["findings"] = json!(findings.into_iter().chain([decisive]).collect::<Findings>());
+}
+
+/// Returns the explanation `why` of a valid run, without a final remark about an anomaly that the
+/// store allows. Reports derive that remark from the guarantees.
+fn without_expected_anomaly(why: &str) -> &str {
+    let with_guarantee = why.split_once(", as expected of this store: ").map(|(start, _)| start);
+    with_guarantee.and_then(|start| start.rsplit_once("; not ")).map_or(why, |(held, _)| held)
+}
