@@ -6,6 +6,7 @@ Run `cargo doc --no-deps --all-features` first. With --update, this rewrites the
 
 import difflib
 import html
+import os
 import re
 import sys
 from collections import Counter
@@ -13,6 +14,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
+DOCS = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")) / "doc"
 LISTING = ROOT / "tests/data/api.txt"
 PARTS = ["campaign", "checker", "harness", "nemesis", "report", "simulator", "stores", "systems"]
 CRATES = ["rashomon", *(f"rashomon_{part}" for part in PARTS)]
@@ -28,7 +30,7 @@ def plain(markup: str) -> str:
 
 def items(directory: Path) -> Iterator[str]:
     """Yields the modules, items and inherent methods that the module in `directory` links to."""
-    module = "::".join(directory.relative_to(ROOT / "target/doc").parts)
+    module = "::".join(directory.relative_to(DOCS).parts)
     index = (directory / "index.html").read_text()
     for path in re.findall(r'<dt[^>]*><code>(pub use .*?)</code>', index):
         yield f"{module}: {plain(path)}"
@@ -46,7 +48,7 @@ def items(directory: Path) -> Iterator[str]:
 
 
 def main() -> int:
-    lines = sorted(f"{item}\n" for crate in CRATES for item in items(ROOT / "target/doc" / crate))
+    lines = sorted(f"{item}\n" for crate in CRATES for item in items(DOCS / crate))
     counts = Counter(line.split(":")[0] for line in lines)
     print(f"{len(lines)} visible items:", ", ".join(f"{crate} {counts[crate]}" for crate in CRATES))
     if sys.argv[1:] == ["--update"]:

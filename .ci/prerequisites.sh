@@ -17,9 +17,8 @@ done
 
 as_root=(env)
 if [ "$(id -u)" != 0 ]; then
-  # sudo-rs, the default since Ubuntu 25.10, ignores --preserve-env without a list of names. RUST_TEST_THREADS is
-  # always listed, because Cargo sets it later, from .cargo/config.toml.
-  preserved=RUST_TEST_THREADS
+  # sudo-rs, the default since Ubuntu 25.10, ignores --preserve-env without a list of names.
+  preserved=CARGO_INCREMENTAL
   for variable in $(compgen -e); do
     case $variable in
       RASHOMON_* | PROPTEST_* | RUST_* | UPDATE_EXPECTED | JAVA_HOME | *_proxy | *_PROXY) preserved+=,$variable ;;

@@ -8,12 +8,7 @@ permissions:
   contents: read
 
 jobs:
-  # On two cores, the whole gate can take longer than the time limit.
   gate:
-    strategy:
-      fail-fast: false
-      matrix:
-        part: [crates, suite]
     runs-on: ubuntu-latest
     timeout-minutes: 40
     steps:
@@ -31,7 +26,7 @@ jobs:
           repository: jepsen-io/knossos
           ref: 9b2c79e93c601fff49d7886963cc4fd7b61b728d
           path: target/histories/knossos
-      - run: RASHOMON_HISTORIES=$PWD/target/histories .ci/run ${{ matrix.part }}
+      - run: RASHOMON_HISTORIES=$PWD/target/histories .ci/run
 
   # The oldest supported Rust, which is `rust-version` in Cargo.toml.
   msrv:

@@ -1,8 +1,9 @@
-//! A seed still produces the history that it produced in a release, byte for byte.
+//! A seed still produces the same history, byte for byte, which shows that a refactoring changes
+//! nothing. After a deliberate change, `UPDATE_EXPECTED=1` regenerates the files of digests.
 //!
 //! The simulator's benchmark hashes `Debug` output with the standard library's hasher, and neither
-//! is stable. These digests are the CRC-32 and the length of the history file instead. Each was
-//! computed from the file that a release's binary wrote for this command:
+//! is stable. These digests are the CRC-32 and the length of the history file instead, as written by
+//! this command:
 //!
 //! ```text
 //! rashomon sim --store STORE --workload WORKLOAD --nemesis FAULTS --seed SEED \
@@ -10,6 +11,7 @@
 //! ```
 
 use std::time::Duration;
+use std::{env, fs};
 
 use flate2::Crc;
 use rashomon_checker::internal::history::event::Event;
@@ -20,7 +22,6 @@ use rashomon_simulator::internal::scenario::choices::Choices;
 use rashomon_simulator::internal::scenario::environment::kinds::supported_kinds;
 use rashomon_simulator::internal::system::Stores;
 use rashomon_simulator::internal::verdict::write::write_history;
-use rashomon_simulator::internal::world::crashes::without_environment_crashes;
 use rashomon_simulator::{Scenario, Settings, Simulated};
 
 use super::{data, read};
@@ -62,43 +63,54 @@ fn digest(store: &str, workload: &str, faults: &str, seed: &str) -> String {
     digest_of_events(&recorded.events)
 }
 
-/// Returns the digest of `events` without the environment's crashes, which the releases did not record.
+/// Returns the digest of `events`.
 fn digest_of_events(events: &[Event]) -> String {
     let mut history = Vec::new();
-    write_history(&without_environment_crashes(events), &mut history)
-        .expect("writing to memory succeeds");
+    write_history(events, &mut history).expect("writing to memory succeeds");
     digest_of(&history)
 }
 
-/// Returns the lines of the store's digest file that this build does not reproduce.
-fn changed_digests(store: &str) -> Vec<String> {
-    let path = data(&format!("digests/{store}.txt"));
+/// Asserts that each line of `digests/NAME.txt` ends with the digest that `compute` returns for the
+/// rest of that line.
+#[track_caller]
+fn assert_digests(name: &str, compute: impl Fn(&str) -> String) {
+    let path = data(&format!("digests/{name}.txt"));
     let expected = read(&path);
     assert!(!expected.is_empty(), "{} lists no seeds", path.display());
-    let recompute = |line: &str| match line.split(' ').collect::<Vec<_>>()[..] {
-        [workload, faults, seed, ..] => {
-            format!("{workload} {faults} {seed} {}", digest(store, workload, faults, seed))
-        }
-        _ => panic!("expected a workload, faults and a seed: {line}"),
-    };
-    let actual: Vec<String> = expected.lines().map(recompute).collect();
-    let pairs = expected.lines().zip(&actual).filter(|(old, new)| old != new);
-    pairs.map(|(old, new)| format!("{old} is now {new}")).collect()
+    let mut actual = String::new();
+    for line in expected.lines() {
+        let run = line.rsplitn(3, ' ').nth(2).expect("a run, a checksum and a length");
+        actual += &format!("{run} {}\n", compute(run));
+    }
+    if env::var_os("UPDATE_EXPECTED").is_some() {
+        fs::write(&path, &actual).expect("the checkout is writable");
+        return;
+    }
+    let changed: Vec<_> = expected.lines().zip(actual.lines()).filter(|(old, new)| old != new).collect();
+    assert!(changed.is_empty(), "{changed:#?}");
+}
+
+#[track_caller]
+fn assert_digests_of_store(store: &str) {
+    assert_digests(store, |run| match run.split(' ').collect::<Vec<_>>()[..] {
+        [workload, faults, seed] => digest(store, workload, faults, seed),
+        _ => panic!("expected a workload, faults and a seed: {run}"),
+    });
 }
 
 #[test]
 fn raft_histories_are_unchanged() {
-    assert_eq!(changed_digests("raft"), [""; 0]);
+    assert_digests_of_store("raft");
 }
 
 #[test]
 fn paxos_histories_are_unchanged() {
-    assert_eq!(changed_digests("paxos"), [""; 0]);
+    assert_digests_of_store("paxos");
 }
 
 #[test]
 fn eventual_histories_are_unchanged() {
-    assert_eq!(changed_digests("eventual"), [""; 0]);
+    assert_digests_of_store("eventual");
 }
 
 /// Returns the digest of the history that `rashomon sim` saves, given these `options`.
@@ -114,12 +126,7 @@ fn digest_of_run(options: &str) -> String {
 /// Each line of `digests/walk.txt` has the options of a run, a colon and the digest.
 #[test]
 fn histories_of_walks_are_unchanged() {
-    let lines = read(&data("digests/walk.txt"));
-    assert!(!lines.is_empty(), "walk.txt lists no seeds");
-    for line in lines.lines() {
-        let (options, expected) = line.split_once(": ").expect("options and a digest");
-        assert_eq!(digest_of_run(&format!("--nemesis walk {options}")), expected, "{options}");
-    }
+    assert_digests("walk", |run| digest_of_run(&format!("--nemesis walk {}", run.trim_end_matches(':'))));
 }
 
 /// Hunts share the walk with these seeds. A small change to one of its weights alters few histories,
@@ -144,8 +151,8 @@ fn faults_of_walks_are_unchanged() {
         };
         let settings = settings.with_walk();
         let faults = |seed| {
-            let Scenario { schedule, climate, .. } = Scenario::generate(seed, &settings);
-            format!("{schedule}{}", toml::to_string(&climate).expect("valid TOML"))
+            let Scenario { schedule, environment, .. } = Scenario::generate(seed, &settings);
+            format!("{schedule}{}", toml::to_string(&environment).expect("valid TOML"))
         };
         digest_of(String::from_iter((1..=15).map(faults)).as_bytes())
     };
@@ -160,19 +167,16 @@ fn faults_of_walks_are_unchanged() {
 /// the seed and the digest.
 #[test]
 fn histories_with_a_nemesis_interval_are_unchanged() {
-    let lines = read(&data("digests/intervals.txt"));
-    assert!(!lines.is_empty(), "intervals.txt lists no seeds");
-    for line in lines.lines() {
-        let [store, faults, interval, seed, expected] = line.splitn(5, ' ').collect::<Vec<_>>()[..]
-        else {
-            panic!("expected five columns: {line}");
+    assert_digests("intervals", |run| {
+        let [store, faults, interval, seed] = run.split(' ').collect::<Vec<_>>()[..] else {
+            panic!("expected a store, faults, an interval and a seed: {run}");
         };
         let options = format!(
             "--store {store} --workload register --nemesis {faults} --nemesis-interval {interval} \
              --seed {seed} --concurrency 4 --rate 40 --time-limit 5s"
         );
-        assert_eq!(digest_of_run(&options), expected, "{line}");
-    }
+        digest_of_run(&options)
+    });
 }
 
 #[test]
