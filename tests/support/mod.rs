@@ -72,6 +72,18 @@ impl CommandOutput {
         self.stdout.lines().filter(|line| !line.contains("the machine was busy"))
     }
 
+    /// Returns whether a live run has no verdict because Rashomon found the machine too busy, and
+    /// then reports the test as not run. In the gate, that fails it.
+    #[track_caller]
+    pub(crate) fn was_starved(&self) -> bool {
+        let was_starved = matches!(self.code(), Some(3 | 4))
+            && self.full_output().contains("the machine was busy");
+        if was_starved {
+            rashomon_prerequisite::missing("the machine was too busy for a live run");
+        }
+        was_starved
+    }
+
     /// Formats the exit status, standard output and standard error for an assertion message.
     pub(crate) fn full_output(&self) -> String {
         format!("{}\n--- stdout\n{}\n--- stderr\n{}", self.status, self.stdout, self.stderr)

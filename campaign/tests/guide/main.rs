@@ -42,14 +42,19 @@ fn every_rust_block_of_the_manual_is_compiled() {
         include_str!("../../../examples/quorum/test.rs"),
     ));
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let mut pages: Vec<PathBuf> = fs::read_dir(root.join("docs")).unwrap().map(|entry| entry.unwrap().path()).collect();
+    let mut pages: Vec<PathBuf> =
+        fs::read_dir(root.join("docs")).unwrap().map(|entry| entry.unwrap().path()).collect();
     pages.retain(|page| page.extension().is_some_and(|extension| extension == "md"));
     pages.extend(["README.md", "checker/README.md"].map(|page| root.join(page)));
     let mut blocks = 0;
     for page in pages {
         for rest in fs::read_to_string(&page).unwrap().split("```rust\n").skip(1) {
             let (block, _) = rest.split_once("```").expect("the block ends");
-            assert!(compiled.contains(&without_spaces(block)), "copy this block of {} to snippets.rs:\n{block}", page.display());
+            assert!(
+                compiled.contains(&without_spaces(block)),
+                "copy this block of {} to snippets.rs:\n{block}",
+                page.display()
+            );
             blocks += 1;
         }
     }

@@ -52,11 +52,20 @@ impl Raft {
         Ok(())
     }
 
-    pub(crate) async fn add_learner(&self, _id: u16, _node: BasicNode, _waits: bool) -> io::Result<()> {
+    pub(crate) async fn add_learner(
+        &self,
+        _id: u16,
+        _node: BasicNode,
+        _waits: bool,
+    ) -> io::Result<()> {
         Ok(())
     }
 
-    pub(crate) async fn change_membership(&self, _change: ChangeMembers, _retains: bool) -> io::Result<()> {
+    pub(crate) async fn change_membership(
+        &self,
+        _change: ChangeMembers,
+        _retains: bool,
+    ) -> io::Result<()> {
         Ok(())
     }
 

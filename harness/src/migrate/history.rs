@@ -39,6 +39,10 @@ pub(crate) fn upgrade(events: &mut [Event]) {
                 (Some("asked" | "done"), Some(text)) => {
                     *value = Value::text(upgrade_schedule(text))
                 }
+                (Some("sentence" | "observed"), Some(text)) if is_old => {
+                    let text = text.replace(" leaps ", " jumps ").replace(" leapt ", " jumped ");
+                    *value = Value::text(text);
+                }
                 _ => {}
             }
         }

@@ -23,6 +23,9 @@ fn a_correct_cluster_under_partitions_and_kills_is_valid() {
                     then cut leader | rest; then wait for election within 15s; then heal";
     let options = ["--time-limit", "15s", "--rate", "50", "--seed", "1", "--schedule", schedule];
     let run = dir.rashomon(&[&["test"], &options[..]].concat());
+    if run.was_starved() {
+        return;
+    }
     assert_eq!(run.code(), Some(0), "{}", run.full_output());
     assert!(run.stdout.contains("VALID"), "{}", run.full_output());
     assert_eq!(dir.processes_after(CLEANUP_TIMEOUT), [""; 0]);

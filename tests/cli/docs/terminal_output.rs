@@ -108,7 +108,7 @@ pub(super) fn run_in_shell(dir: &TestDir, script: &str) -> CommandOutput {
 /// `count_min`. Returns the transcript of the deterministic ones.
 ///
 /// A command must exit with 0, or with 1 if its comment contains "exit code 1".
-fn run_tested_commands(dir: &TestDir, name: &str, count_min: usize) -> String {
+fn run_tested_commands(dir: &TestDir, name: &str, count_min: usize) -> Option<String> {
     let text = fs::read_to_string(page(name)).expect("the page exists");
     let tested = Vec::from_iter(examples(&text).into_iter().filter(|example| example.is_tested));
     assert!(tested.len() >= count_min, "{name} has only {} tested commands", tested.len());
@@ -124,9 +124,12 @@ fn run_tested_commands(dir: &TestDir, name: &str, count_min: usize) -> String {
             continue;
         }
         let run = run_in_shell(dir, &live_form(&line, expected));
+        if run.was_starved() {
+            return None;
+        }
         assert_eq!(run.code(), Some(expected), "{name}: {line}\n{}", run.full_output());
     }
-    transcripts.join("\n")
+    Some(transcripts.join("\n"))
 }
 
 /// Asserts that the output which the page `name` has `shown`, if any, is `stdout`. Updates the page on
@@ -184,7 +187,7 @@ fn run_all(commands: &[String]) -> String {
 
 #[test]
 fn the_quick_commands_of_the_readme_work() {
-    let transcript = run_tested_commands(&TestDir::new(), "README.md", 3);
+    let Some(transcript) = run_tested_commands(&TestDir::new(), "README.md", 3) else { return };
     assert_snapshot("readme", &transcript);
     let readme = fs::read_to_string(page("README.md")).expect("the page exists");
     let (_, rest) = readme.rsplit_once("```text\n").expect("the comparison's table");
@@ -196,7 +199,8 @@ fn the_quick_commands_of_the_readme_work() {
 #[ignore = "gate"]
 fn the_commands_of_the_tutorial_work() {
     let Some(dir) = TestDir::with(&[Need::Sandbox, Need::Python]) else { return };
-    assert_snapshot("tutorial", &run_tested_commands(&dir, "docs/tutorial.md", 6));
+    let Some(transcript) = run_tested_commands(&dir, "docs/tutorial.md", 6) else { return };
+    assert_snapshot("tutorial", &transcript);
 }
 
 #[test]

@@ -86,7 +86,8 @@ fn assert_digests(name: &str, compute: impl Fn(&str) -> String) {
         fs::write(&path, &actual).expect("the checkout is writable");
         return;
     }
-    let changed: Vec<_> = expected.lines().zip(actual.lines()).filter(|(old, new)| old != new).collect();
+    let changed: Vec<_> =
+        expected.lines().zip(actual.lines()).filter(|(old, new)| old != new).collect();
     assert!(changed.is_empty(), "{changed:#?}");
 }
 
@@ -126,7 +127,9 @@ fn digest_of_run(options: &str) -> String {
 /// Each line of `digests/walk.txt` has the options of a run, a colon and the digest.
 #[test]
 fn histories_of_walks_are_unchanged() {
-    assert_digests("walk", |run| digest_of_run(&format!("--nemesis walk {}", run.trim_end_matches(':'))));
+    assert_digests("walk", |run| {
+        digest_of_run(&format!("--nemesis walk {}", run.trim_end_matches(':')))
+    });
 }
 
 /// Hunts share the walk with these seeds. A small change to one of its weights alters few histories,
