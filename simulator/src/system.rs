@@ -1,5 +1,8 @@
 //! The systems that can be simulated: the built-in stores, and user-defined protocols.
 
+use rashomon_builtin::profile;
+use rashomon_builtin::settings::live_config;
+use rashomon_builtin::settings::parse_store;
 use rashomon_checker::verdict::Guarantees;
 use rashomon_harness::internal::plan::streams::{Stream, stream};
 use rashomon_harness::internal::run::probe::log::ProbeLog;
@@ -10,8 +13,6 @@ use rashomon_stores::internal::catalogue::{Store, UnknownName};
 use rashomon_stores::internal::tuning::{Conditions, TuningError, Visitor};
 use rashomon_stores::replica::Replica;
 use rashomon_stores::witness::InvariantChecker;
-use rashomon_systems::internal::builtin::cluster::live_config;
-use rashomon_systems::internal::builtin::system::{self, parse_store};
 
 use super::run::Run;
 use crate::faults::churn;
@@ -124,7 +125,7 @@ pub struct Stores;
 
 impl Simulated for Stores {
     fn profile(&self, name: &str, nodes: u16) -> Result<Profile, SimError> {
-        Ok(system::profile(parse_store(Tuning::split(name).0)?, nodes)?)
+        Ok(profile::profile(parse_store(Tuning::split(name).0)?, nodes)?)
     }
 
     fn simulate(&self, scenario: &Scenario, record: RecordOptions) -> Result<Recorded, SimError> {

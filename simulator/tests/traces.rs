@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use petgraph::visit::Dfs;
+use rashomon_builtin::trace::verify::{VerifyError, graph, verify};
+use rashomon_builtin::trace::{EventId, Order, Traces, order, shiviz};
 use rashomon_simulator::internal::output::recorded::{RecordOptions, Recorded};
 use rashomon_simulator::internal::system::Stores;
 use rashomon_simulator::{Scenario, Settings, Simulated};
 use rashomon_stores::internal::observe::trace::{Event, Kind};
 use rashomon_stores::replica::NodeId;
-use rashomon_systems::internal::builtin::trace::verify::{VerifyError, graph, verify};
-use rashomon_systems::internal::builtin::trace::{EventId, Order, Traces, order, shiviz};
 
 fn recorded(store: &str, seed: u64, record: RecordOptions) -> Recorded {
     let settings = Settings {

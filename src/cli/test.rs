@@ -1,13 +1,13 @@
 //! `rashomon test`: executes one run against a store and prints the verdict.
 
 use clap::Args;
+use rashomon_builtin::settings::parse_store;
 use rashomon_campaign::internal::runner::Failure;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_simulator::internal::scenario::tuning::Tuning;
 use rashomon_simulator::internal::system::Stores;
 use rashomon_simulator::internal::verdict::check::run_plan;
-use rashomon_systems::internal::builtin::system::parse_store;
 
 use super::run_options::RunOptions;
 use super::shared::live_run::{LiveRunOptions, execute_plan, report_run};

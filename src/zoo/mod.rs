@@ -15,6 +15,7 @@ mod tests;
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
+use rashomon_builtin::profile;
 use rashomon_checker::VerdictKind;
 use rashomon_checker::internal::verdict::guarantees::{Row, Status};
 use rashomon_harness::internal::judge::cause::Cause;
@@ -27,7 +28,6 @@ use rashomon_simulator::internal::verdict::check::run_scenario;
 use rashomon_simulator::verdict::{CheckedRun, SeedError};
 use rashomon_simulator::{Scenario, Settings, Simulated};
 use rashomon_stores::internal::catalogue::{BugSymptom, Mutant, Store};
-use rashomon_systems::internal::builtin::system;
 use serde::Serialize;
 
 use seed_search::{SeedSearchLimits, SeedSearchResult, find_lowest_failing_seed};
@@ -139,7 +139,7 @@ pub(crate) struct Report {
 /// checks every entry.
 pub fn settings(store: Store, mutant: &Mutant, run: Duration) -> Settings {
     let hunt = mutant.hunt;
-    let profile = system::profile(store.with_settings_for(mutant), hunt.nodes);
+    let profile = profile::profile(store.with_settings_for(mutant), hunt.nodes);
     let profile = profile.expect("the catalogue entry has a supported cluster size");
     let is_any_workload = hunt.workload == ANY;
     Settings {

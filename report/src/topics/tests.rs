@@ -164,7 +164,7 @@ fn no_term_is_defined_twice() {
 fn names_in_sources(pattern: &str) -> BTreeSet<String> {
     let pattern = regex::Regex::new(pattern).expect("a valid pattern");
     let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let crates = ["checker", "harness", "simulator", "stores", "systems"];
+    let crates = ["builtin", "checker", "harness", "simulator", "stores", "systems"];
     let mut pending: Vec<_> = crates.map(|name| root.join(name).join("src")).into();
     let mut names = BTreeSet::new();
     while let Some(path) = pending.pop() {

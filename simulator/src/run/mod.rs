@@ -10,6 +10,8 @@ pub(crate) mod panic_guard;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use rashomon_builtin::agree::{agree, member, progress_hash};
+use rashomon_builtin::settings::progress_timeout;
 use rashomon_checker::internal::history::event::Event;
 use rashomon_harness::internal::retry::{Next, RETRY_DELAY};
 use rashomon_harness::internal::run::clients::Worker;
@@ -27,8 +29,6 @@ use rashomon_harness::system::{Applied, Ended, Leader, Profile, Unsettled};
 use rashomon_nemesis::{Action, Node, Shutdown};
 use rashomon_stores::replica::{Admin, NodeId, Refusal, Replica, Request, RequestId, Status};
 use rashomon_stores::witness::{InvariantChecker, InvariantViolation, NoInvariants};
-use rashomon_systems::internal::builtin::agree::{agree, member, progress_hash};
-use rashomon_systems::internal::builtin::system::progress_timeout;
 
 use super::world::World;
 use crate::faults::random_faults::RandomFault;

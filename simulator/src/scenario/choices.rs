@@ -8,6 +8,8 @@
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
+use rashomon_builtin::profile;
+use rashomon_builtin::settings::parse_store;
 use rashomon_checker::history::Value;
 use rashomon_harness::internal::plan::client_flags::ClientFlags;
 use rashomon_harness::internal::plan::streams::{Stream, stream};
@@ -15,7 +17,6 @@ use rashomon_harness::internal::workload::script::{Planned, Script};
 use rashomon_harness::plan::WorkloadName;
 use rashomon_harness::system::Profile;
 use rashomon_stores::internal::catalogue::Store;
-use rashomon_systems::internal::builtin::system::{self, parse_store};
 
 use crate::scenario::Scenario;
 use crate::scenario::value_encoding::Values;
@@ -71,7 +72,7 @@ impl Choices {
         let with_sizes = |store: Store| {
             sizes
                 .iter()
-                .filter_map(move |&nodes| Some((system::profile(store, nodes).ok()?, nodes)))
+                .filter_map(move |&nodes| Some((profile::profile(store, nodes).ok()?, nodes)))
         };
         let systems: Vec<_> = stores.into_iter().flat_map(with_sizes).collect();
         if systems.is_empty() {

@@ -3,11 +3,11 @@
 //! Users construct [`Scenario`]s, so the choice cannot be a new field. It is a suffix of the store's
 //! name, as in `raft:reads=lease@default`.
 
+use rashomon_builtin::settings::parse_store;
 use rashomon_harness::internal::plan::streams::{Stream, stream};
 use rashomon_stores::internal::catalogue::Store;
 use rashomon_stores::internal::raft::settings::Election;
 use rashomon_stores::internal::tuning::random_election_timeouts;
-use rashomon_systems::internal::builtin::system::parse_store;
 
 use super::Scenario;
 

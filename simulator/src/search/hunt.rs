@@ -4,6 +4,7 @@
 //! crashes. Invariants are not checked, and the environment has no faults of its own.
 
 use rand::RngExt;
+use rashomon_builtin::settings::parse_store;
 use rashomon_harness::internal::plan::streams::{Stream, stream};
 use rashomon_harness::internal::workload::script::Script;
 use rashomon_harness::plan::Plan;
@@ -11,7 +12,6 @@ use rashomon_nemesis::FaultKinds;
 use rashomon_stores::internal::catalogue::Store;
 use rashomon_stores::internal::raft::settings::Settings;
 use rashomon_stores::internal::tuning::random_election_timeouts;
-use rashomon_systems::internal::builtin::system::parse_store;
 
 use crate::output::recorded::RecordOptions;
 use crate::scenario::Scenario;

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use rashomon_builtin::request::{history_value, key, request};
+use rashomon_builtin::transactions;
 use rashomon_checker::history::Value;
 use rashomon_checker::internal::consistency::objects::MISMATCH;
 use rashomon_harness::embedded::Attempt;
@@ -16,8 +18,6 @@ use rashomon_stores::internal::kv::context::Context;
 use rashomon_stores::internal::kv::session::Session;
 use rashomon_stores::kv::{self, Output, Rejection};
 use rashomon_stores::replica::{Refusal, Request as StoreRequest, RequestId};
-use rashomon_systems::internal::builtin::request::{history_value, key, request};
-use rashomon_systems::internal::builtin::transactions;
 
 use super::outputs::Response;
 use crate::scenario::NODES_MAX;

@@ -4,10 +4,10 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use rashomon_builtin::trace::verify::{Verified, VerifyError, verify};
+use rashomon_builtin::trace::{EventId, Order, Traces, order, shiviz};
 use rashomon_campaign::internal::output::OutputKind;
 use rashomon_stores::internal::observe::trace::{Event, Kind};
-use rashomon_systems::internal::builtin::trace::verify::{Verified, VerifyError, verify};
-use rashomon_systems::internal::builtin::trace::{EventId, Order, Traces, order, shiviz};
 
 use crate::cli::{fail, print};
 use crate::exit::Exit;

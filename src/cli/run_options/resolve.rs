@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use rashomon_builtin::settings::parse_store;
 use rashomon_campaign::internal::options::Expectation;
 use rashomon_campaign::internal::runner::Failure;
 use rashomon_checker::verdict::Guarantees;
@@ -9,7 +10,6 @@ use rashomon_harness::internal::plan::request::{Nemesis, Request};
 use rashomon_harness::plan::WorkloadName;
 use rashomon_harness::system::System;
 use rashomon_stores::internal::catalogue::Store;
-use rashomon_systems::internal::builtin::system::parse_store;
 use rashomon_systems::internal::registry::{self, ALL};
 use rashomon_systems::internal::store_file::{NO_NODES, is_file};
 

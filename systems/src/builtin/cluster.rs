@@ -12,6 +12,8 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use rashomon_builtin::agree::{agree, member};
+use rashomon_builtin::settings::{ProtocolSettings, progress_timeout};
 use rashomon_checker::internal::verdict::finding::Finding;
 use rashomon_harness::internal::run::final_readers::FINAL_READERS;
 use rashomon_harness::internal::run::orders::{Member, Reply, Task};
@@ -30,19 +32,13 @@ use rashomon_nemesis::internal::language::fault::node_fault::KeptFaults;
 use rashomon_nemesis::internal::os::journal::CleanupJournal;
 use rashomon_nemesis::internal::os::process::{Launch, NodeProcess};
 use rashomon_nemesis::{Action, Grudge, Node, Part};
-use rashomon_stores::internal::catalogue::Store;
-use rashomon_stores::internal::node::config::{QuorumSizes, Snapshots, Timing};
 use rashomon_stores::internal::node::server::StatusBody;
-use rashomon_stores::internal::raft::read::ReadMode;
-use rashomon_stores::internal::raft::settings::{Election, Settings};
 use rashomon_stores::node::Config;
 use rashomon_stores::replica::{NodeId, Role, Status};
 use reqwest::{Client as Http, Method, StatusCode};
 use serde_json::{Value as Json, json};
 
-use super::agree::{agree, member};
 use super::http::{HttpClient, NodeAddresses};
-use crate::builtin::system::progress_timeout;
 use crate::cluster::faults::FaultTracker;
 use crate::cluster::monitor::evidence::fatal_report;
 use crate::cluster::monitor::fault_conditions::FaultCondition;
@@ -64,10 +60,6 @@ const TRACING_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(3);
 /// timeout.
 const ADMIN_TIMEOUT: Duration = Duration::from_millis(2_500);
 
-/// Snapshot settings that are small enough for a test of a few seconds to compact logs and to send
-/// multi-chunk snapshots to followers.
-const SNAPSHOT_SETTINGS: Snapshots = Snapshots { every: 500, chunk_bytes: 8 << 10 };
-
 /// A running cluster of built-in nodes. Dropping it kills them.
 #[derive(Debug)]
 pub(super) struct LocalCluster {
@@ -85,57 +77,6 @@ pub(super) struct LocalCluster {
     /// The test plan, kept for configuring nodes that join later.
     plan: Plan,
     program: PathBuf,
-}
-
-/// The replication protocol that the nodes run, with its settings.
-#[derive(Clone, Debug)]
-pub(super) struct ProtocolSettings {
-    /// The store's name, including its settings.
-    pub(super) name: String,
-    /// Heartbeat interval and timeouts.
-    pub(super) timing: Timing,
-    /// The mode in which reads are served.
-    pub(super) reads: ReadMode,
-    /// Whether clients may retry an indeterminate operation.
-    pub(super) retries_safe: bool,
-}
-
-impl From<Store> for ProtocolSettings {
-    fn from(store: Store) -> Self {
-        ProtocolSettings {
-            name: store.to_string(),
-            timing: timing_of(store),
-            reads: read_mode_of(store),
-            retries_safe: store.executes_once(),
-        }
-    }
-}
-
-impl ProtocolSettings {
-    /// Returns the settings that all nodes share, as the configuration of a node without peers.
-    fn config(&self, bug: Option<&str>) -> Config {
-        Config {
-            id: NodeId(1),
-            listen: ([127, 0, 0, 1], 0).into(),
-            peers: Default::default(),
-            members: None,
-            data_dir: PathBuf::new(),
-            store: self.name.clone(),
-            bug: bug.map(str::to_owned),
-            seed: 0,
-            cluster: String::new(),
-            timing: self.timing,
-            reads: self.reads,
-            quorums: QuorumSizes::default(),
-            snapshots: SNAPSHOT_SETTINGS,
-            trace: None,
-        }
-    }
-}
-
-/// Returns the settings that the nodes of `store` have in a live run.
-pub fn live_config(store: Store, bug: Option<&str>) -> Config {
-    ProtocolSettings::from(store).config(bug)
 }
 
 /// Starts a cluster whose nodes are child processes running the current binary.
@@ -680,28 +621,6 @@ fn remove_address_file(node_dir: &Path) -> Result<(), SystemError> {
             source: error,
         }),
         _ => Ok(()),
-    }
-}
-
-/// Returns the heartbeat interval and election timeouts of `store`. If the user has set an election
-/// timeout, the heartbeat interval is at most a fifth of the minimum election timeout.
-fn timing_of(store: Store) -> Timing {
-    let default = Timing::default();
-    match store {
-        Store::Raft(Settings { election: Some(Election { min_ms, max_ms }), .. }) => Timing {
-            heartbeat_ms: default.heartbeat_ms.min(min_ms / 5),
-            election_min_ms: min_ms,
-            election_max_ms: max_ms,
-            ..default
-        },
-        _ => default,
-    }
-}
-
-fn read_mode_of(store: Store) -> ReadMode {
-    match store {
-        Store::Raft(settings) => settings.reads,
-        _ => ReadMode::default(),
     }
 }
 

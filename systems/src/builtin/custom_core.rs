@@ -16,13 +16,14 @@
 
 use std::ops::RangeInclusive;
 
+use rashomon_builtin::settings::ProtocolSettings;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
 use rashomon_stores::internal::node::config::Timing;
 use rashomon_stores::internal::raft::read::ReadMode;
 
-use super::cluster::{ProtocolSettings, start};
+use super::cluster::start;
 
 /// A system under test that runs a user's own replication protocol, compiled into the running
 /// binary.

@@ -5,6 +5,8 @@ use std::net::SocketAddr;
 use std::sync::{Arc, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::{Duration, Instant};
 
+use rashomon_builtin::request::request;
+use rashomon_builtin::transactions;
 use rashomon_checker::history::Value;
 use rashomon_checker::internal::consistency::objects::MISMATCH;
 use rashomon_harness::embedded::Attempt;
@@ -22,9 +24,6 @@ use rashomon_stores::replica::Request;
 use reqwest::{Method, RequestBuilder, Response, StatusCode};
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
-
-use super::request::request;
-use super::transactions;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 

@@ -88,8 +88,8 @@ pub(crate) fn scheduled_kinds(kinds: &FaultKinds) -> FaultKinds {
 #[cfg(test)]
 mod tests {
     use rand::SeedableRng;
+    use rashomon_builtin::profile::profile;
     use rashomon_nemesis::FaultKinds;
-    use rashomon_systems::internal::registry;
 
     use super::*;
 
@@ -100,8 +100,8 @@ mod tests {
     #[test]
     fn unsupported_kinds_are_dropped_from_all_and_rejected_by_name() {
         let supported_kinds = |text, store: &str| {
-            let system = registry::find(store).expect(store);
-            let profile = system.profile(1).expect("the store supports one node");
+            let store = store.parse().expect(store);
+            let profile = profile(store, 1).expect("the store supports one node");
             supported_kinds(kinds(text), &profile).map(|kinds| kinds.to_string())
         };
         assert_eq!(supported_kinds("all", "raft"), Ok("all".into()));
