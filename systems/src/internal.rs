@@ -2,6 +2,7 @@
 //! change it.
 
 pub mod builtin {
+    pub mod cluster { pub use crate::builtin::cluster::*; }
     pub mod snapshot { pub use crate::builtin::snapshot::*; }
     pub mod system { pub use crate::builtin::system::*; }
 }

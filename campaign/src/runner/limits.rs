@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use rashomon_harness::internal::search::comparison::plan::Mode;
 use rashomon_nemesis::internal::os::shortage::{WANTED_OPEN_FILES, raise_open_file_limit};
 
-/// The default time for minimising a violation in virtual time.
+/// The default work for minimising a violation in virtual time.
 const MINIMISING_TIME: Duration = Duration::from_secs(120);
 
 /// Returns how many live runs with this many `nodes` and `clients` fit the limit of open files.
@@ -38,7 +38,7 @@ pub struct CampaignLimits {
     pub errors_max: Option<u32>,
     /// Whether a violation in virtual time is repeated and minimised.
     pub repeats_violations: bool,
-    /// The real time allowed for minimising a violation in virtual time.
+    /// The work allowed for minimising a violation in virtual time, as its time on an idle core.
     pub minimising_time: Duration,
     /// Maximum number of attempts for a run that hits an infrastructure failure.
     pub tries: u32,

@@ -50,7 +50,7 @@ pub(super) struct Arguments {
     /// Run the first seed a single time, and print the nodes' logs
     #[arg(long)]
     pub(super) once: bool,
-    /// Minimise a violation in virtual time for at most this long
+    /// Minimise a violation in virtual time with the work that typically takes this long
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     minimise_time: Option<Duration>,
 }

@@ -1,6 +1,6 @@
 //! The built-in stores as systems under test, with one local process per node.
 
-mod cluster;
+pub(crate) mod cluster;
 mod custom_core;
 mod http;
 pub mod node;

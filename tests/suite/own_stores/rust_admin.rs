@@ -296,8 +296,7 @@ impl<const ACTIONS: usize> Embedded for Primary<ACTIONS> {
 fn the_default_walk_finds_a_faulty_action_and_minimises_to_it() {
     let test = Test::<Primary<0>>::new().simulated().time_limit(Duration::from_secs(8));
     let dir = TestDir::new();
-    // On a loaded machine, the default limit can end the search early.
-    let options = "--rate 50 --jobs 1 --minimise-time 20m";
+    let options = "--rate 50 --jobs 1";
     let message = failure_in(test.seeds(1..=30).options(options), dir.path());
     let schedule = message.split("\nschedule").nth(1).unwrap().split("\nagain").next().unwrap();
     let faults: Vec<&str> = schedule

@@ -37,6 +37,8 @@ const MEASURES_PAUSES: u8 = 15;
 const FORGETS_AND_STARTS_ONCE: u8 = 16;
 /// Is correct, but panics if a thread is a second late after a restart.
 const RESTARTS_WITH_THREAD: u8 = 17;
+/// Forgets, and takes as much real time as on a busy machine.
+const FORGETS_SLOWLY: u8 = 18;
 
 /// A value with its version: a counter, and the seed and number of its writer's operation.
 type Versioned = ((u64, u64), Value);
@@ -156,6 +158,7 @@ impl<const FLAW: u8> Embedded for Register<FLAW> {
             CHECKS_ORDER | PANICS_IN_MESSAGE => {
                 drop(tokio::spawn(send_numbers::<FLAW>(setup.network(), setup.node)));
             }
+            FORGETS_SLOWLY => std::thread::sleep(Duration::from_millis(20)),
             MEASURES_PAUSES => drop(tokio::spawn(measure_pauses(setup.node))),
             OPENS_SOCKET => drop(tokio::net::TcpListener::bind(setup.address).await?),
             PANICS_WHEN_KILLED => drop(tokio::spawn(async {
@@ -166,7 +169,7 @@ impl<const FLAW: u8> Embedded for Register<FLAW> {
         }
         Ok(Register {
             values: match FLAW {
-                FORGETS | FORGETS_AND_STARTS_ONCE => Default::default(),
+                FORGETS | FORGETS_AND_STARTS_ONCE | FORGETS_SLOWLY => Default::default(),
                 _ => setup.disk("values"),
             },
             nodes: setup.nodes().collect(),
@@ -458,6 +461,20 @@ fn the_printed_command_repeats_the_violation() {
     assert_eq!(hurried.matches("--minimise-time").count(), 1, "{hurried}");
     let skipped = run(&words[0].replace("--once", "--minimise-time 0s"));
     assert!(skipped.contains("VIOLATION") && !skipped.contains("inimised"), "{skipped}");
+}
+
+#[test]
+fn a_busy_machine_minimises_as_far_as_an_idle_one() {
+    fn minimised<const FLAW: u8>() -> String {
+        let schedule = "at 200ms pause n1 for 100ms; at 500ms cut n2 | rest for 100ms; \
+                        at 1s kill everyone for 100ms";
+        let options = format!("--time-limit 2s --schedule '{schedule}' --minimise-time 400ms");
+        let message = assert_fails(simulated::<FLAW>().options(&options), "VIOLATION", &[]);
+        let rate = message.lines().find(|line| line.starts_with("Minimised schedule"));
+        let schedule = message.split("\nschedule").nth(1).and_then(|it| it.split("\nagain").next());
+        format!("{}\n{}", schedule.expect(&message), rate.expect(&message))
+    }
+    assert_eq!(minimised::<FORGETS_SLOWLY>(), minimised::<FORGETS>());
 }
 
 #[test]

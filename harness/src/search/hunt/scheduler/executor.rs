@@ -2,8 +2,7 @@
 //! way to show progress.
 
 use std::path::Path;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::judge::Judged;
 use crate::plan::Plan;
@@ -73,37 +72,4 @@ pub enum Progress<'a> {
     Minimising(&'a str, Duration),
     /// The finding with this title has been measured or minimised.
     Reproduced(&'a str, &'a Minimised),
-}
-
-/// Measures the time that counts against a hunt's budget.
-#[derive(Debug)]
-pub(super) enum Clock {
-    Real(Instant),
-    /// The total duration of the simulated runs, in milliseconds.
-    Simulated(AtomicU64),
-}
-
-impl Clock {
-    pub(super) fn start(is_simulated: bool) -> Self {
-        if is_simulated { Clock::Simulated(AtomicU64::new(0)) } else { Clock::Real(Instant::now()) }
-    }
-
-    pub(super) fn now(&self) -> Duration {
-        match self {
-            Clock::Real(start) => start.elapsed(),
-            Clock::Simulated(millis) => Duration::from_millis(millis.load(Ordering::Relaxed)),
-        }
-    }
-
-    /// Counts a simulated run of this many `seconds`. Even a run that fails at once takes time, so
-    /// that the budget ends.
-    pub(super) fn advance(&self, seconds: f64) {
-        if let Clock::Simulated(millis) = self {
-            millis.fetch_add(((seconds * 1e3).round() as u64).max(1), Ordering::Relaxed);
-        }
-    }
-
-    pub(super) fn is_simulated(&self) -> bool {
-        matches!(self, Clock::Simulated(_))
-    }
 }

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use rashomon_nemesis::Node;
 
-use super::executor::{Clock, EarlyEnd, Executor};
+use super::clock::Clock;
+use super::executor::{EarlyEnd, Executor};
 use super::trial_runner::TrialRunner;
 use crate::judge::signature::Signature;
 use crate::plan::Plan;
@@ -60,8 +61,6 @@ pub(super) struct Minimiser<'a, 'r> {
     has_run: bool,
     /// Whether there was time for every simpler set of faults.
     has_minimal_faults: bool,
-    /// Whether the runs are in virtual time.
-    has_fast_runs: bool,
     /// The time allowed for all runs.
     allowance: Duration,
     measured: Vec<Measured>,
@@ -88,7 +87,6 @@ impl<'a, 'r> Minimiser<'a, 'r> {
             seconds: example.record.seconds,
             has_run: false,
             has_minimal_faults: false,
-            has_fast_runs: false,
             allowance,
             measured: Vec::new(),
             others: Vec::new(),
@@ -217,7 +215,7 @@ impl<'a, 'r> Minimiser<'a, 'r> {
             return is_seen.get().then_some(true);
         };
         (self.seconds, self.has_run) = (entry.record.seconds, true);
-        if self.has_fast_runs {
+        if self.has_fast_runs() {
             let reserve = Duration::from_secs_f64(self.seconds) * RESERVED_FAST_RUNS;
             let most = self.allowance.mul_f64(1.0 - SEARCH_TIME_FRACTION);
             self.deadlines[0] = self.deadlines[1].saturating_sub(reserve.min(most));
@@ -288,7 +286,7 @@ impl Attempts for Minimiser<'_, '_> {
     }
 
     fn has_fast_runs(&self) -> bool {
-        self.has_fast_runs
+        self.runner.clock.counts_work()
     }
 
     /// A search that is continued with another allowance must not repeat its earlier runs.
@@ -302,7 +300,7 @@ impl Attempts for Minimiser<'_, '_> {
 }
 
 /// Minimises the schedule of the violation in `results`, which `system` had in the directory `run`.
-/// No run starts after `budget`.
+/// No run starts after `budget`, which counts work if the system has virtual time.
 pub fn shrink(
     executor: &dyn Executor,
     (system, plan): (&Arc<dyn System>, &Plan),
@@ -322,6 +320,7 @@ pub fn shrink(
         trial.timeline.follow(&results.coverage);
     }
     let (own, choices, hunt) = (trial.setup.clone(), Choices::default(), Mutex::<Hunt>::default());
+    let clock = if system.has_virtual_time() { Clock::of_work() } else { Clock::real() };
     let runner = TrialRunner {
         executor,
         cell: &cell,
@@ -338,7 +337,7 @@ pub fn shrink(
         log: &|_| {},
         has_excuses: false,
         age: 0.0,
-        clock: &Clock::start(false),
+        clock: &clock,
         end: Duration::MAX,
     };
     let record = Record::of(&cell, results);
@@ -347,7 +346,6 @@ pub fn shrink(
     let example = runner.state().entry(record, (trial, outcome), Vec::new(), &choices);
     runner.add(example.clone());
     let mut minimiser = Minimiser::new(&runner, &example, &own.store, budget);
-    minimiser.has_fast_runs = system.has_virtual_time();
     let mut reproduction = minimiser.minimise();
     reproduction.others = minimiser.others;
     reproduction

@@ -1,6 +1,7 @@
 //! Decides what the jobs of a hunt do, and when the hunt ends. Each job executes the run for one
 //! seed, then measures the rates of new findings and minimises them.
 
+mod clock;
 mod cpu_load;
 pub mod executor;
 mod finding_tasks;
@@ -23,8 +24,9 @@ use crate::plan::Plan;
 use crate::plan::capabilities::Capabilities;
 use crate::search::triage::record::{Cell, Ending};
 use crate::system::{System, Unsuitable};
+use clock::Clock;
 use cpu_load::CpuIdleMeter;
-use executor::{Clock, Executor, Progress};
+use executor::{Executor, Progress};
 use finding_tasks::Task;
 use stores::Stores;
 use trial_runner::TrialRunner;
@@ -152,7 +154,7 @@ impl Hunter {
             choices: space.choices(),
             space,
             limits,
-            clock: Clock::start(limits.is_simulated),
+            clock: if limits.is_simulated { Clock::simulated() } else { Clock::real() },
             extension_ms: AtomicU64::new(0),
             age: hunt.age(),
             hunt: Mutex::new(hunt),

@@ -8,8 +8,10 @@ use rashomon_checker::internal::history::event::Process;
 use rashomon_checker::internal::history::read::read_file;
 use rashomon_nemesis::internal::language::fault::crash_point::SeenPoint;
 
-use super::executor::{Clock, EarlyEnd, Executor};
+use super::clock::{Clock, work};
+use super::executor::{EarlyEnd, Executor};
 use crate::plan::Plan;
+use crate::results::Results;
 use crate::run_files::run_dir::RunDir;
 use crate::search::hunt::coverage::point_coverage::is_outside_store;
 use crate::search::hunt::outcome::Outcome;
@@ -106,7 +108,9 @@ impl TrialRunner<'_> {
         };
         // A known issue must not keep the run from finding anything else.
         let at_violation = !self.state().expects_known_issue(trial);
-        let mut review = |directory: &RunDir, results: &_, record: &mut Record| {
+        let mut operations = 0;
+        let mut review = |directory: &RunDir, results: &Results, record: &mut Record| {
+            operations = results.functions.iter().map(|f| f.ok + f.fail + f.info).sum();
             *outcome = match self.has_excuses {
                 true => Outcome::of(&trial.timeline, directory, results, record),
                 false => Outcome::without_excuses(&trial.timeline, directory, results),
@@ -129,6 +133,9 @@ impl TrialRunner<'_> {
         let early_end = EarlyEnd { at_violation, is_done: Some(&is_done) };
         let mut record =
             self.executor.run_live(self.cell, (system, plan), early_end, &mut review)?;
+        if self.clock.counts_work() {
+            record.seconds = work(plan, operations).as_secs_f64();
+        }
         // Resuming the hunt repeats a run that the budget cut short.
         if is_late.get() && record.ending != Ending::Violation {
             self.delete_directory(&mut record);

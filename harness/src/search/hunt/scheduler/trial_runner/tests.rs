@@ -70,7 +70,7 @@ fn each_part_of_a_resumed_hunt_completes_a_run_before_late_runs_are_stopped() {
             log: &|_| {},
             has_excuses: true,
             age,
-            clock: &Clock::start(false),
+            clock: &Clock::real(),
             end: Duration::ZERO,
         };
         let run = |seed| {
