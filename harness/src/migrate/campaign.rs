@@ -2,16 +2,15 @@
 
 use serde_json::{Value, json};
 
-use super::verbs::{upgrade_command, upgrade_schedule};
+use super::command::{upgrade_command, upgrade_kinds};
+use super::verbs::upgrade_schedule;
 use super::{JsonObject, change_text, elements, for_each_object};
 
 /// Converts a `campaign.json`. A campaign is resumed only if its commands equal those that are
 /// printed now, so their verbs are converted too.
 pub(crate) fn upgrade_plan(plan: &mut Value) {
     for list in ["parts", "bases"] {
-        for part in elements(plan.get_mut(list)) {
-            change_text(part.get_mut("command"), upgrade_command);
-        }
+        elements(plan.get_mut(list)).for_each(upgrade_part);
     }
     if plan["bases"].as_array().is_none_or(Vec::is_empty) {
         let mut bases = plan["parts"].clone();
@@ -24,9 +23,15 @@ pub(crate) fn upgrade_plan(plan: &mut Value) {
     }
 }
 
+/// Converts the fields that identify a part of a campaign, in its plan or in one of its runs.
+fn upgrade_part(part: &mut Value) {
+    change_text(part.get_mut("command"), upgrade_command);
+    change_text(part.get_mut("faults"), upgrade_kinds);
+}
+
 /// Converts a line of a `runs.jsonl`.
 pub(crate) fn upgrade_line(line: &mut Value) {
-    change_text(line.get_mut("command"), upgrade_command);
+    upgrade_part(line);
     let Some(hunt) = line.get_mut("hunt") else { return };
     for verb in elements(hunt.pointer_mut("/choices/faults")) {
         change_text(Some(verb), upgrade_schedule);
@@ -73,11 +78,7 @@ pub fn upgrade_option(option: &str, value: &str) -> String {
     match option {
         // A value without a space names a file.
         "schedule" if value.contains(' ') => upgrade_schedule(value),
-        "nemesis" => {
-            let kinds =
-                value.split(',').map(|kind| if kind.trim() == "network" { "link" } else { kind });
-            kinds.collect::<Vec<_>>().join(",")
-        }
+        "nemesis" => upgrade_kinds(value),
         _ => value.to_owned(),
     }
 }

@@ -3,7 +3,8 @@
 use serde_json::Value;
 
 use super::change_text;
-use super::verbs::{upgrade_command, upgrade_schedule, with_old_verbs};
+use super::command::upgrade_command;
+use super::verbs::{upgrade_schedule, with_old_verbs};
 
 /// Converts a comparison to the current format, apart from its [digest](upgrade_digest).
 pub fn upgrade(comparison: &mut Value) {

@@ -1,7 +1,7 @@
 //! The fault events of a history.
 //!
 //! A history has no header, and so no format number. Those of formats 1 to 8 are recognised by the
-//! names with which they record that a fault took effect.
+//! names of their faults, and by those with which they record that one took effect.
 
 use rashomon_checker::history::Value;
 use rashomon_checker::internal::history::event::{Event, Process};
@@ -29,29 +29,39 @@ fn field<'a>(event: &'a Event, name: &str) -> Option<&'a Value> {
 
 /// Converts the fault events among `events` to the current format.
 pub(crate) fn upgrade(events: &mut [Event]) {
-    let is_old = events.iter().any(|event| field(event, "bit").is_some());
     // The faults of other tools have no number.
-    for event in events.iter_mut().filter(|event| field(event, "fault").is_some()) {
+    let is_fault = |event: &Event| field(event, "fault").is_some();
+    let has_old_name = |event: &Event| {
+        field(event, "bit").is_some() || &*event.f == "bite" || upgrade_verb(&event.f) != &*event.f
+    };
+    if !events.iter().any(|event| is_fault(event) && has_old_name(event)) {
+        return;
+    }
+    for event in events.iter_mut().filter(|event| is_fault(event)) {
         let mut fields = fields(event).to_vec();
         for (key, value) in &mut fields {
             match (key.as_text(), value.as_text()) {
                 (Some("bit"), _) => *key = Value::text("took_effect"),
                 (Some("asked" | "done"), Some(text)) => {
-                    *value = Value::text(upgrade_schedule(text))
+                    *value = Value::text(upgrade_schedule(text));
                 }
-                (Some("sentence" | "observed"), Some(text)) if is_old => {
-                    let text = text.replace(" leaps ", " jumps ").replace(" leapt ", " jumped ");
-                    *value = Value::text(text);
+                (Some("sentence" | "observed"), Some(text)) => {
+                    *value = Value::text(upgrade_sentence(text));
                 }
                 _ => {}
             }
         }
-        if is_old && UNSCHEDULED_KINDS.contains(&&*event.f) {
+        if UNSCHEDULED_KINDS.contains(&&*event.f) {
             fields.push((Value::text("unscheduled"), Value::Bool(true)));
         }
         event.value = Value::map(fields);
         event.f = if &*event.f == "bite" { "took-effect" } else { upgrade_verb(&event.f) }.into();
     }
+}
+
+/// Converts the description of a fault or of its effect.
+pub(super) fn upgrade_sentence(text: &str) -> String {
+    text.replace(" leaps ", " jumps ").replace(" leapt ", " jumped ")
 }
 
 /// Returns the contents of a `history.jsonl` in the current format, or `None` if it is damaged.

@@ -12,16 +12,20 @@
 //! | [`campaign`] | the plans and logs of campaigns and hunts, and campaign files |
 //! | [`comparison`], [`shards`] | `comparison.json`, and the results of `--shard` |
 //! | `inputs` | the saved copies of a project's files |
-//! | [`verbs`] | schedules, and the commands that contain them |
+//! | `known_issues` | files of known issues |
+//! | [`verbs`], `command` | the schedules and commands in all of these |
 //!
 //! No conversion can supply what a release did not record. These stay optional, and their readers
-//! do without them: the evidence, measures and basis of a campaign's run, a hunt's reasons for
-//! omitted faults, the survey of a shard, the root of a run's inputs, and a journal's origin.
+//! do without them: the evidence, measures and basis of a campaign's run, a campaign's known issues,
+//! a hunt's reasons for omitted faults, the survey of a shard, the operations in the plan of a
+//! simulated run, the root of a run's inputs, and a journal's origin.
 
 pub mod campaign;
+mod command;
 pub mod comparison;
 pub mod history;
 pub(crate) mod inputs;
+pub(crate) mod known_issues;
 pub(crate) mod plan;
 pub(crate) mod results;
 pub mod scenario;
@@ -120,7 +124,8 @@ fn rename(object: &mut JsonObject, old: &str, current: &str) {
 
 /// Replaces `field` with the result of `change`, if it is a string.
 fn change_text(field: Option<&mut Value>, change: impl Fn(&str) -> String) {
-    if let Some(Value::String(text)) = field {
+    let Some(field) = field else { return };
+    if let Value::String(text) = field {
         *text = change(text);
     }
 }

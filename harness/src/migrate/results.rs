@@ -7,9 +7,11 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 
-use super::history::UNSCHEDULED_KINDS;
-use super::verbs::{upgrade_command, upgrade_schedule};
+use super::command::{move_settings_into_store, upgrade_command};
+use super::history::{UNSCHEDULED_KINDS, upgrade_sentence};
+use super::verbs::upgrade_schedule;
 use super::{change_text, elements, for_each_object, plan, rename};
+use crate::results::Results;
 
 /// The fields that format 1 named differently, as `(sibling, old name, current name)`. A rename
 /// applies only to the objects that also have the field `sibling`.
@@ -26,7 +28,11 @@ const RENAMED_FIELDS: [(&str, &str, &str); 8] = [
 
 /// Converts the results of a run to the current format.
 pub(crate) fn upgrade(results: &mut Value) {
-    if results["schema"] == 1 {
+    // Results that a program has serialised itself have a schema, but no format number.
+    let is_old = |schema: &u64| *schema < Results::SCHEMA.into();
+    let Some(schema) = results["schema"].as_u64().filter(is_old) else { return };
+    results["schema"] = Results::SCHEMA.into();
+    if schema == 1 {
         rename_fields(results);
     }
     if let Some(plan) = results.get_mut("plan") {
@@ -34,6 +40,10 @@ pub(crate) fn upgrade(results: &mut Value) {
     }
     elements(results.pointer_mut("/coverage/faults")).for_each(upgrade_fault);
     change_text(results.get_mut("reproduce"), upgrade_command);
+    if let (1, Some(store)) = (schema, results["plan"]["store"].as_str().map(str::to_owned)) {
+        let move_settings = |command: &str| move_settings_into_store(command, &store);
+        change_text(results.get_mut("reproduce"), move_settings);
+    }
     add_finding_of_verdict(results);
     if results["verdict"] == json!(VerdictKind::Valid) {
         change_text(results.get_mut("why"), |why| without_expected_anomaly(why).to_owned());
@@ -56,6 +66,9 @@ fn upgrade_fault(fault: &mut Value) {
     }
     for field in ["kind", "asked", "done"] {
         change_text(fault.get_mut(field), upgrade_schedule);
+    }
+    for field in ["sentence", "observed"] {
+        change_text(fault.get_mut(field), upgrade_sentence);
     }
 }
 

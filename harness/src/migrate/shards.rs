@@ -4,7 +4,8 @@ use rashomon_checker::VerdictKind;
 use rashomon_checker::internal::verdict::guarantees::{LINEARIZABLE, Row, Status};
 use serde_json::{Value, json};
 
-use super::verbs::{upgrade_command, upgrade_verb};
+use super::command::upgrade_command;
+use super::verbs::upgrade_verb;
 use super::{JsonObject, change_text, for_each_object, rename, results};
 
 /// Converts the result of a range of seeds. Shards are merged only if their commands are equal, so

@@ -10,11 +10,13 @@ use regex::Regex;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::verbs::{RENAMED_VERBS, upgrade_command, upgrade_schedule, with_old_verbs};
+use super::command::upgrade_command;
+use super::verbs::{RENAMED_VERBS, upgrade_schedule, with_old_verbs};
 use super::{Upgrade, campaign, comparison, history, plan, results, shards, upgraded_json, verbs};
 use crate::plan::Plan;
 use crate::run::fault_log::{self, Impact, Injected};
 use crate::search::hunt::drill::Drill;
+use crate::search::triage::known::KnownIssues;
 
 /// Example arguments for each of the [`RENAMED_VERBS`].
 const ARGUMENTS: [&str; 8] =
@@ -102,6 +104,23 @@ fn names_that_look_like_verbs_are_kept() {
     );
 }
 
+#[test]
+fn only_the_verb_of_a_step_is_converted() {
+    for (name, _) in RENAMED_VERBS {
+        for template in [
+            "nodes db, NAME\nat 1s kill NAME; at 2s VERB NAME, db",
+            "at 1s cut db | NAME; at 2s cut db -> NAME\nat 3s transfer to NAME\nat 4s VERB db",
+            "when NAME calls write on wal/* in NAME then VERB NAME",
+            "when db, NAME enters kill hold 1s VERB NAME",
+            "then wait for catch-up of NAME; then VERB NAME # NAME",
+            "# a \"NAME\r\nat 1s VERB NAME\r\n",
+        ] {
+            let with = |verb| template.replace("NAME", name).replace("VERB", verb);
+            assert_eq!(upgrade_schedule(&with("unplug")), with("power-loss"));
+        }
+    }
+}
+
 /// Returns a format 1 plan, extended with the fields of `extra`.
 fn old_plan(extra: &Value) -> Value {
     let mut plan = json!({
@@ -171,11 +190,58 @@ fn an_old_history_keeps_its_scheduled_and_random_faults_apart() {
 }
 
 #[test]
+fn a_history_that_ends_before_any_healing_is_converted() {
+    let (truncated, _) = OLD_HISTORY.trim_end().rsplit_once('\n').unwrap();
+    let upgraded = String::from_utf8(history::upgrade_file(truncated.as_bytes()).unwrap()).unwrap();
+    assert_eq!(upgraded.matches("unscheduled").count(), 1, "{upgraded}");
+}
+
+#[test]
+fn a_scheduled_fault_stays_so_however_often_its_results_are_opened() {
+    let results = json!({ "schema": 2, "coverage": { "faults": [{ "kind": "fill" }] } });
+    let expected = json!({ "schema": 3, "coverage": { "faults": [{ "kind": "full-disk" }] } });
+    assert_eq!(upgraded_once(results, results::upgrade), expected);
+}
+
+#[test]
+fn the_command_of_an_old_run_gets_the_current_flags() {
+    for (reads, expect) in [("lease", ""), ("local", " --expect linearizable")] {
+        let old = format!("rashomon sim --store raft --nemesis kill,network --reads {reads}");
+        let plan = old_plan(&json!({ "reads": reads }));
+        let results = json!({ "schema": 1, "plan": plan, "reproduce": old });
+        assert_eq!(
+            upgraded_once(results, results::upgrade)["reproduce"],
+            format!("rashomon sim --store raft:reads={reads} --nemesis kill,link{expect}")
+        );
+    }
+}
+
+#[test]
+fn a_campaign_and_its_runs_agree_on_the_names_of_their_faults() {
+    let part = |kinds: &str| json!({ "faults": kinds, "command": format!("x --nemesis {kinds}") });
+    for (old, current) in [("kill,network", "kill,link"), ("swarm:network", "swarm:link")] {
+        let plan = upgraded_once(json!({ "parts": [part(old)] }), campaign::upgrade_plan);
+        assert_eq!(plan["parts"][0], part(current));
+        assert_eq!(plan["bases"][0]["faults"], current);
+        assert_eq!(upgraded_once(part(old), campaign::upgrade_line), part(current));
+    }
+}
+
+#[test]
+fn known_issues_may_have_the_old_key() {
+    let text = |key: &str| format!("[[issue]]\nname = 'symptoms = 1'\n{key} = ['crash']\n");
+    assert_eq!(KnownIssues::parse(&text("symptoms")).unwrap().text(), text("symptom"));
+}
+
+#[test]
 fn a_valid_run_loses_its_remark_about_an_expected_anomaly() {
     let held = "20 operations satisfy convergence";
     let stored = format!("{held}; not linearizable, as expected of this store: a stale read");
     for (verdict, why) in [("valid", held), ("violation", &stored)] {
-        let results = upgraded_once(json!({ "verdict": verdict, "why": stored }), results::upgrade);
+        let results = upgraded_once(
+            json!({ "schema": 2, "verdict": verdict, "why": stored }),
+            results::upgrade,
+        );
         assert_eq!(results["why"], why);
     }
 }
@@ -254,11 +320,11 @@ fn source_files(directory: &Path) -> Vec<PathBuf> {
 fn no_other_module_mentions_an_earlier_release() {
     // The converter of node data is one exception, and the databases have releases of their own.
     let exempt = ["harness/src/migrate", "stores/src/node", "systems/src/databases"];
-    let mention =
-        r"(?i)(earlier|older|first|previous)\s+(//.?\s+)?release|#\[deprecated|\b(unplug|balk)\b";
+    let mention = r"(?i)(earlier|old|older|first|previous)\s+(//.?\s+)?release|#\[deprecated|\b(unplug|balk)\b";
     let mention = Regex::new(mention).unwrap();
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
-    let crates = ". campaign checker harness nemesis report simulator stores systems".split(' ');
+    let crates =
+        ". builtin campaign checker harness nemesis report simulator stores systems".split(' ');
     let mut files: Vec<PathBuf> =
         crates.flat_map(|name| source_files(&root.join(name).join("src"))).collect();
     assert!(files.len() > 500, "{files:?}");

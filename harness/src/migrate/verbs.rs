@@ -1,6 +1,7 @@
 //! The fault verbs of formats 1 to 8. Their histories have these, and so may schedules that users
 //! wrote.
 
+use rashomon_nemesis::internal::language::fault::fault_keywords;
 use rashomon_nemesis::internal::language::syntax::token_length;
 
 /// The renamed verbs, as `(old, current)`.
@@ -17,7 +18,10 @@ pub(super) const RENAMED_VERBS: [(&str, &str); 8] = [
 
 /// Keywords that are followed by a user-chosen name. That name must not be converted, even if it
 /// equals a verb.
-const KEYWORDS_BEFORE_NAMES: [&str; 4] = ["admin", "inject", "enters", "on"];
+const KEYWORDS_BEFORE_NAMES: [&str; 6] = ["when", "enters", "on", "in", ",", "|"];
+
+/// Keywords after which a step has no verb.
+const KEYWORDS_OF_OTHER_STEPS: [&str; 4] = ["admin", "inject", "nodes", "wait"];
 
 /// Returns the current spelling of `verb`. Any other word is returned unchanged.
 pub(crate) fn upgrade_verb(verb: &str) -> &str {
@@ -27,13 +31,6 @@ pub(crate) fn upgrade_verb(verb: &str) -> &str {
 /// Converts the verbs of a fault, a step or a schedule to their current spelling.
 pub fn upgrade_schedule(text: &str) -> String {
     replace_verbs(text, |_, word| upgrade_verb(word))
-}
-
-/// Converts the verbs in the `--schedule` of a printed `command`.
-pub(super) fn upgrade_command(command: &str) -> String {
-    let Some(start) = command.find("--schedule '") else { return command.to_owned() };
-    let end = command[start..].find("' --").map_or(command.len(), |length| start + length);
-    format!("{}{}{}", &command[..start], upgrade_schedule(&command[start..end]), &command[end..])
 }
 
 /// Returns the new name of the first old verb in a schedule that the user typed.
@@ -55,19 +52,33 @@ pub(super) fn with_old_verbs(text: &str) -> String {
     })
 }
 
-/// Replaces each token that may be a verb with `replace(previous token, token)`.
+/// Replaces the verb of each step with `replace(previous token, verb)`. The words around it are
+/// keywords or the user's names for nodes, files and functions.
 fn replace_verbs<'a>(text: &'a str, replace: impl Fn(&str, &'a str) -> &'a str) -> String {
-    let (mut replaced, mut previous, mut rest) = (String::new(), "", text);
-    while let Some(start) = rest.find(|c: char| !c.is_whitespace()) {
-        let (space, after) = rest.split_at(start);
-        let (token, after) = after.split_at(token_length(after));
-        replaced += space;
-        replaced += if KEYWORDS_BEFORE_NAMES.contains(&previous) {
-            token
-        } else {
-            replace(previous, token)
-        };
-        (previous, rest) = (token, after);
+    let keywords = fault_keywords();
+    let mut replaced = String::new();
+    for line in text.split_inclusive('\n') {
+        let mut rest = line;
+        let mut previous = "";
+        let mut expects_verb = true;
+        while !rest.trim_start().is_empty() && !rest.trim_start().starts_with('#') {
+            let (space, after) = rest.split_at(rest.len() - rest.trim_start().len());
+            let (token, after) = after.split_at(token_length(after));
+            let is_keyword = expects_verb && !KEYWORDS_BEFORE_NAMES.contains(&previous);
+            // A crash point's `hold 1s` comes before the verb.
+            let is_delay =
+                token == "hold" && after.trim_start().starts_with(|c: char| c.is_ascii_digit());
+            let is_verb = is_keyword && !is_delay && keywords.contains(&upgrade_verb(token));
+            replaced += space;
+            replaced += if is_verb { replace(previous, token) } else { token };
+            if is_verb || is_keyword && KEYWORDS_OF_OTHER_STEPS.contains(&token) {
+                expects_verb = false;
+            }
+            expects_verb |= token == ";";
+            previous = token;
+            rest = after;
+        }
+        replaced += rest;
     }
-    replaced + rest
+    replaced
 }

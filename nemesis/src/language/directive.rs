@@ -250,7 +250,6 @@ mod tests {
             ("when n1 enters f power-loss n1", "at 0s when n1 enters f then power-loss n1"),
             ("when n1 enters f hold n1 | n2", "at 0s when n1 enters f hold 0s then hold n1 | n2"),
             ("when n1 enters f + 0 calls continue", "when n1 enters f continue"),
-            ("at 1s power-loss n1", "at 1s power-loss n1"),
             ("every 1s until 2s admin a on n1", "at 1s admin a on n1; at 2s admin a on n1"),
             (
                 "every 2s from 1s until 4s when n1 enters f kill n1 for 1s",

@@ -105,7 +105,7 @@ fn check_names(words: &[String]) -> Result<(), clap::Error> {
     {
         let is_valid = match (&*pair[0], &*pair[1]) {
             ("--store", store) => registry::find(store).is_ok(),
-            ("--nemesis", "walk" | "guided") => words[1] == "sim",
+            ("--nemesis", "walk") => words[1] == "sim",
             ("--nemesis", kinds) => kinds.parse::<Nemesis>().is_ok(),
             _ => true,
         };

@@ -307,13 +307,12 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn plans_with_old_and_new_fault_names_are_equal() {
+    fn plans_agree_only_if_their_schedules_do() {
         let with = |fault: &str| {
             let mut plan = plan(&["raft"], 1);
             plan.parts[0].command += &format!(" --schedule 'seed 0; at 1s {fault}'");
             plan
         };
-        assert_eq!(with("full-disk n1"), with("full-disk n1"));
         assert_eq!(with("full-disk n1").agrees_with(&with("full-disk n1")), Ok(()));
         assert!(with("full-disk n1").agrees_with(&with("fsync-failure n1")).is_err());
     }

@@ -54,7 +54,7 @@ pub struct Tested {
 }
 
 impl Tested {
-    /// Returns the totals of one run. Runs of old releases have no `measures`.
+    /// Returns the totals of one run. Not every log has its `measures`.
     pub fn of(record: &Record, measures: Option<&Measures>) -> Self {
         let effective = |measures: &Measures| {
             measures.faults.values().map(|faults| faults.effective as usize).sum()

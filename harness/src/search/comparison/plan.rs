@@ -271,7 +271,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn digest_uses_the_original_fault_names() {
+    fn the_digest_is_the_hash_of_the_schedule_and_the_operations() {
         let schedule = Some("at 1s clock-jump n1 by 3s".parse().expect("a schedule"));
         let shared = SharedPlan { schedule, runs: 1, ..shared_plan() };
         let text = format!("seed 7\nat 2s clock-jump n1 by 3s\n\n{}\n", shared.generate(7).0);

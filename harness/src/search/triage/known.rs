@@ -296,6 +296,7 @@ impl KnownIssues {
     }
 
     pub(crate) fn parse(text: &str) -> Result<Self, (usize, String)> {
+        let text = &*migrate::known_issues::upgrade(text);
         let parse = || -> Result<Self, Problem> {
             let file: File = toml::from_str(text).map_err(|error| {
                 let hint = "each entry starts with [[issue]], and has a name and a symptom";

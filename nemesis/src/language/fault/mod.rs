@@ -385,7 +385,7 @@ impl Fault {
 }
 
 /// Returns the keywords of all faults in the schedule syntax, such as `kill` and `heal`.
-fn fault_keywords() -> Vec<&'static str> {
+pub fn fault_keywords() -> Vec<&'static str> {
     let links = LinkFault::names().into_iter().chain(["heal"]);
     let shutdowns = Shutdown::ALL.map(Shutdown::verb).into_iter().chain(["restart"]);
     let nodes = NodeFault::names().into_iter().chain(Part::ALL.map(Part::heal_verb));
