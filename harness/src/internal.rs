@@ -3,7 +3,7 @@
 
 pub mod client { pub use crate::client::*; }
 pub mod embedded {
-    pub mod tested { pub use crate::embedded::tested::*; }
+    pub mod in_process { pub use crate::embedded::in_process::*; }
 }
 pub mod facts { pub use crate::facts::*; }
 pub mod judge {

@@ -15,7 +15,7 @@ use std::time::Duration;
 use rashomon_checker::consistency::Clocks;
 use rashomon_checker::verdict::Guarantees;
 use rashomon_harness::embedded::Embedded;
-use rashomon_harness::internal::embedded::tested::TestedStore;
+use rashomon_harness::internal::embedded::in_process::system_of_test;
 use rashomon_harness::internal::live_run::live::with_causes;
 use rashomon_harness::internal::live_run::own_program::own_program_command;
 use rashomon_harness::internal::search::triage::record::Ending;
@@ -118,7 +118,7 @@ impl<E: Embedded> Test<E> {
         let Test { options, is_simulated, .. } = self;
         let campaign = || {
             let ended = options.map_err(Into::into).and_then(|options| {
-                let new_store = |settings| Arc::new(TestedStore::<E>::new(settings)) as _;
+                let new_store = |settings| Arc::new(system_of_test::<E>(settings)) as _;
                 run::run(Invocation { options, is_simulated, command, new_store })
             });
             ended.unwrap_or_else(|error| (Ending::Unknown, with_causes(&*error)))

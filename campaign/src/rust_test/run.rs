@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use rashomon_harness::internal::embedded::tested::TestSettings;
+use rashomon_harness::internal::embedded::in_process::TestSettings;
 use rashomon_harness::internal::search::triage::record::{Cell, Ending};
 use rashomon_harness::internal::system::properties::Properties;
 use rashomon_harness::results::Results;
@@ -52,7 +52,7 @@ pub(super) fn run(test: Invocation) -> Result<(Ending, String), Failure> {
     properties.has_unstated_clocks = arguments.plan.clocks.is_none();
     let of_store = commands.clone();
     let store = (test.new_store)(TestSettings {
-        command: Arc::new(move |plan| of_store.of_seed(plan.seed)),
+        command: Some(Arc::new(move |plan| of_store.of_seed(plan.seed))),
         properties,
         has_virtual_time: test.is_simulated,
         prints_logs: arguments.once,

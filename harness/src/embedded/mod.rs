@@ -1,7 +1,7 @@
 //! Tests stores that are Rust libraries inside a test, without separate processes, a sandbox or root.
 //!
 //! Implement [`Embedded`] for a node. `rashomon::Test` runs a campaign against it, and [`InProcess`] is
-//! its [`System`] for a single run. Every node has its own tokio runtime, and reaches its peers through
+//! its system for a single run. Every node has its own tokio runtime, and reaches its peers through
 //! a [`Network`] or through TCP proxies. A panic in any task of a node is reported as a crash. Panics
 //! and `tracing` events go into the node's log.
 //!
@@ -16,38 +16,28 @@ mod bypass;
 mod cluster;
 mod context;
 mod gate;
+pub(crate) mod in_process;
 mod log;
 mod network;
 mod nodes;
 mod runtime;
 mod session;
-pub(crate) mod tested;
 mod turn;
 mod virtual_time;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::marker::PhantomData;
 use std::net::SocketAddr;
-use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use rashomon_checker::verdict::Guarantees;
-use rashomon_nemesis::{FaultKind, FaultKinds, Node};
+use rashomon_nemesis::Node;
 
 use crate::operation::Operation;
-use crate::plan::Plan;
-use crate::plan::capabilities::Hosting;
-use crate::run_files::run_dir::RunDir;
-use crate::system::profile::Profile;
-use crate::system::properties::Properties;
-use crate::system::{BoxFuture, Cluster, DEFAULT_ELECTION_TIME, System, SystemError, Unsuitable};
-use cluster::EmbeddedCluster;
 use context::NodeContext;
-use log::Logging;
 
 pub use crate::retry::Attempt;
+pub use in_process::InProcess;
 pub use network::Network;
 pub use session::Session;
 
@@ -179,80 +169,6 @@ impl Setup {
 #[track_caller]
 fn context() -> Arc<NodeContext> {
     NodeContext::current().expect("only a node's own tasks can use its `Setup`")
-}
-
-/// A system under test whose nodes are values of type `E` in the current process. It is checked for
-/// linearizability, unless the test [`Plan`] specifies other guarantees.
-#[derive(Debug)]
-pub struct InProcess<E>(PhantomData<E>);
-
-impl<E> Default for InProcess<E> {
-    fn default() -> Self {
-        InProcess(PhantomData)
-    }
-}
-
-impl<E: Embedded> System for InProcess<E> {
-    fn name(&self) -> String {
-        E::NAME.into()
-    }
-
-    fn nodes(&self) -> (RangeInclusive<u16>, u16) {
-        (2..=9, 3)
-    }
-
-    fn hosting(&self) -> Hosting {
-        Hosting::Embedded
-    }
-
-    fn profile(&self, _nodes: u16) -> Result<Profile, Unsuitable> {
-        admin::check_actions::<E>()?;
-        let changes_members = E::ADMIN_ACTIONS.contains(&admin::ADD);
-        let mut faults: BTreeSet<FaultKind> =
-            [FaultKind::Partition, FaultKind::Link, FaultKind::Pause, FaultKind::Kill].into();
-        faults.extend(changes_members.then_some(FaultKind::Membership));
-        Ok(Profile {
-            name: self.name(),
-            functions: E::FUNCTIONS,
-            faults: FaultKinds(faults),
-            guarantees: Guarantees::linearizable(),
-            has_leader: E::HAS_LEADER,
-            changes_members,
-            hands_over: E::ADMIN_ACTIONS.contains(&admin::TRANSFER),
-            retries_safe: E::RETRIES_SAFE,
-            survives_disk_loss: false,
-            trusts_clocks: false,
-        })
-    }
-
-    fn admin_actions(&self) -> Vec<String> {
-        admin::own_actions::<E>()
-    }
-
-    fn rejects_repeated_orders(&self) -> bool {
-        true
-    }
-
-    fn properties(&self) -> Properties {
-        Properties { has_partial_pauses: true, ..Properties::default() }
-            .surviving_minority(E::SURVIVES_MINORITY)
-    }
-
-    fn election_time(&self) -> Duration {
-        E::ELECTION_TIME.unwrap_or(DEFAULT_ELECTION_TIME)
-    }
-
-    fn declares_election_time(&self) -> bool {
-        E::ELECTION_TIME.is_some()
-    }
-
-    fn start<'a>(
-        &'a self,
-        plan: &'a Plan,
-        directory: &'a RunDir,
-    ) -> BoxFuture<'a, Result<Box<dyn Cluster>, SystemError>> {
-        Box::pin(EmbeddedCluster::<E>::open(plan, directory, None, Logging::Full))
-    }
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -1,14 +1,19 @@
-//! The [`System`] of a Rust test, whose nodes run in real or virtual time.
+//! The [`System`] of an embedded store, whose nodes run in real or virtual time.
 
+use std::collections::BTreeSet;
 use std::fmt;
+use std::marker::PhantomData;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
+use rashomon_checker::verdict::Guarantees;
+use rashomon_nemesis::{FaultKind, FaultKinds};
+
 use super::cluster::EmbeddedCluster;
 use super::log::Logging;
 use super::virtual_time::{Obstacle, Simulation};
-use super::{Embedded, InProcess};
+use super::{Embedded, admin};
 use crate::judge::Judged;
 use crate::live_run::live::{RunError, SharedRecorder};
 use crate::live_run::runner::{Finished, Runner, RunnerError};
@@ -18,17 +23,17 @@ use crate::run_files::run_dir::RunDir;
 use crate::system::profile::Profile;
 use crate::system::properties::Properties;
 use crate::system::virtual_time::{Pace, VirtualRun, VirtualTime};
-use crate::system::{BoxFuture, Cluster, System, SystemError, Unsuitable};
+use crate::system::{BoxFuture, Cluster, DEFAULT_ELECTION_TIME, System, SystemError, Unsuitable};
 
 /// Returns the command that repeats the run of a plan.
 type Command = Arc<dyn Fn(&Plan) -> String + Send + Sync>;
 
 /// What a test knows about its store, apart from the type of its nodes.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 #[expect(missing_debug_implementations, reason = "it holds a closure")]
 pub struct TestSettings {
     /// Returns the command that repeats the run of a plan.
-    pub command: Command,
+    pub command: Option<Command>,
     /// The properties of the store.
     pub properties: Properties,
     /// Whether the nodes run in virtual time.
@@ -37,25 +42,28 @@ pub struct TestSettings {
     pub prints_logs: bool,
 }
 
-/// A system whose nodes are values of type `E`.
-pub struct TestedStore<E> {
-    store: InProcess<E>,
+/// A system under test whose nodes are values of type `E` in the current process. It is checked for
+/// linearizability, unless the test [`Plan`] specifies other guarantees.
+pub struct InProcess<E> {
     settings: TestSettings,
     /// The simulation that the nodes join, if this system belongs to one run in virtual time.
     simulation: Option<Arc<Simulation>>,
-    /// The settings of that run, or else those for [`System::simulate`].
-    run: VirtualRun,
+    has_full_logs: bool,
+    nodes: PhantomData<E>,
 }
 
-impl<E: Embedded> TestedStore<E> {
-    /// Returns the system of a test.
-    pub fn new(settings: TestSettings) -> Self {
-        let run = VirtualRun { pace: Pace::Fast, recovery_timeout: None, has_full_logs: true };
-        TestedStore { store: InProcess::default(), settings, simulation: None, run }
+impl<E> Default for InProcess<E> {
+    fn default() -> Self {
+        system_of_test(TestSettings::default())
     }
 }
 
-impl<E: Embedded> VirtualTime for TestedStore<E> {
+/// Returns the system of a test with these `settings`.
+pub fn system_of_test<E>(settings: TestSettings) -> InProcess<E> {
+    InProcess { settings, simulation: None, has_full_logs: true, nodes: PhantomData }
+}
+
+impl<E: Embedded> VirtualTime for InProcess<E> {
     fn run(
         &self,
         plan: &Plan,
@@ -68,7 +76,11 @@ impl<E: Embedded> VirtualTime for TestedStore<E> {
         let recorder = SharedRecorder::default();
         let shared = recorder.clone();
         let finished = Simulation::run(plan.seed, run.pace, async move |simulation| {
-            let system = TestedStore { simulation: Some(simulation), run, ..Self::new(settings) };
+            let system = Self {
+                simulation: Some(simulation),
+                has_full_logs: run.has_full_logs,
+                ..system_of_test(settings)
+            };
             let runner = Runner::new(&system, &plan).recovery_timeout(run.recovery_timeout);
             let runner = runner.sharing_recorder(shared).until_violation(run.pace == Pace::Real);
             runner.run(&directory).await
@@ -86,35 +98,51 @@ impl<E: Embedded> VirtualTime for TestedStore<E> {
     }
 }
 
-impl<E: Embedded> fmt::Debug for TestedStore<E> {
+impl<E: Embedded> fmt::Debug for InProcess<E> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("TestedStore").field("name", &E::NAME).finish_non_exhaustive()
+        f.debug_struct("InProcess").field("name", &E::NAME).finish_non_exhaustive()
     }
 }
 
-impl<E: Embedded> System for TestedStore<E> {
+impl<E: Embedded> System for InProcess<E> {
     fn name(&self) -> String {
-        self.store.name()
+        E::NAME.into()
     }
 
     fn nodes(&self) -> (RangeInclusive<u16>, u16) {
-        self.store.nodes()
+        (2..=9, 3)
     }
 
     fn hosting(&self) -> Hosting {
-        self.store.hosting()
+        Hosting::Embedded
     }
 
-    fn profile(&self, nodes: u16) -> Result<Profile, Unsuitable> {
-        self.store.profile(nodes)
+    fn profile(&self, _nodes: u16) -> Result<Profile, Unsuitable> {
+        admin::check_actions::<E>()?;
+        let changes_members = E::ADMIN_ACTIONS.contains(&admin::ADD);
+        let mut faults: BTreeSet<FaultKind> =
+            [FaultKind::Partition, FaultKind::Link, FaultKind::Pause, FaultKind::Kill].into();
+        faults.extend(changes_members.then_some(FaultKind::Membership));
+        Ok(Profile {
+            name: self.name(),
+            functions: E::FUNCTIONS,
+            faults: FaultKinds(faults),
+            guarantees: Guarantees::linearizable(),
+            has_leader: E::HAS_LEADER,
+            changes_members,
+            hands_over: E::ADMIN_ACTIONS.contains(&admin::TRANSFER),
+            retries_safe: E::RETRIES_SAFE,
+            survives_disk_loss: false,
+            trusts_clocks: false,
+        })
     }
 
     fn admin_actions(&self) -> Vec<String> {
-        self.store.admin_actions()
+        admin::own_actions::<E>()
     }
 
     fn rejects_repeated_orders(&self) -> bool {
-        self.store.rejects_repeated_orders()
+        true
     }
 
     fn properties(&self) -> Properties {
@@ -122,21 +150,21 @@ impl<E: Embedded> System for TestedStore<E> {
             self.settings.properties.clone().surviving_minority(E::SURVIVES_MINORITY);
         properties.has_partial_pauses = !self.has_virtual_time();
         if self.has_virtual_time() {
-            properties.virtual_time = Some(Arc::new(Self::new(self.settings.clone())));
+            properties.virtual_time = Some(Arc::new(system_of_test::<E>(self.settings.clone())));
         }
         properties
     }
 
     fn election_time(&self) -> Duration {
-        self.store.election_time()
+        E::ELECTION_TIME.unwrap_or(DEFAULT_ELECTION_TIME)
     }
 
     fn declares_election_time(&self) -> bool {
-        self.store.declares_election_time()
+        E::ELECTION_TIME.is_some()
     }
 
     fn repeat_command(&self, plan: &Plan) -> Option<String> {
-        Some((self.settings.command)(plan))
+        self.settings.command.as_ref().map(|command| command(plan))
     }
 
     fn annotate(&self, judged: &mut Judged) {
@@ -159,7 +187,7 @@ impl<E: Embedded> System for TestedStore<E> {
         plan: &'a Plan,
         directory: &'a RunDir,
     ) -> BoxFuture<'a, Result<Box<dyn Cluster>, SystemError>> {
-        let logging = match (self.settings.prints_logs, self.run.has_full_logs) {
+        let logging = match (self.settings.prints_logs, self.has_full_logs) {
             (true, _) => Logging::Printed,
             (false, true) => Logging::Full,
             (false, false) => Logging::Warnings,
