@@ -60,7 +60,5 @@ mod zoo;
 #[rustfmt::skip]
 pub mod internal;
 
-
-
 #[doc(no_inline)]
 pub use rashomon_campaign::{Network, Session, Test, virtual_std};

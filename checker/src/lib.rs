@@ -126,8 +126,6 @@ mod verifier;
 #[rustfmt::skip]
 pub mod internal;
 
-
-
 pub use engines::options::Options;
 pub use history::operation::History;
 pub use model::sequential::SequentialModel;

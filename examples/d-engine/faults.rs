@@ -8,15 +8,14 @@ use std::time::{Duration, SystemTime};
 use d_engine::{
     ClientApi, ClientApiResult, EmbeddedEngine, ErrorCode, FileStateMachine, FileStorageEngine,
 };
-use rashomon_harness::operation::Operation;
-use rashomon_harness::plan::Plan;
 use rashomon_checker::VerdictKind;
 use rashomon_harness::embedded::{Attempt, Embedded, InProcess, Setup, StartError};
+use rashomon_harness::operation::Operation;
+use rashomon_harness::plan::Plan;
 use rashomon_harness::run::Runner;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::System;
 use rashomon_nemesis::FaultPlan;
-
 
 /// One node. If `STALE` is set, it serves reads from its local replica.
 struct Engine<const STALE: bool>(EmbeddedEngine);

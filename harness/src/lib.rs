@@ -51,9 +51,6 @@ mod workload;
 #[rustfmt::skip]
 pub mod internal;
 
-
-
-
 /// The guarantees that a system claims.
 pub mod guarantees {
     #[doc(no_inline)]

@@ -22,12 +22,6 @@ mod random;
 #[rustfmt::skip]
 pub mod internal;
 
-
-
-
-
-
-
 pub use language::action::Action;
 pub use language::fault::file_fault::FileFault;
 pub use language::fault::link_fault::{LinkFault, Rate};

@@ -26,8 +26,6 @@ mod world;
 #[rustfmt::skip]
 pub mod internal;
 
-
-
 pub use scenario::Scenario;
 pub use settings::Settings;
 pub use system::{Simulated, Subject};

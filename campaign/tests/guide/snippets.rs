@@ -1,5 +1,5 @@
 //! The manual's Rust snippets that are fragments, each in the code that it assumes. Those that need
-//! no store of the reader's also run.
+//! no store or file of the reader's also run.
 
 use std::error::Error;
 use std::path::Path;
@@ -112,7 +112,7 @@ async fn a_stream_is_recorded() {
 
 #[test]
 fn a_recorder_checks_a_session_guarantee() {
-    #[derive(Clone, Debug, PartialEq)]
+    #[derive(Clone, Debug, PartialEq, serde::Serialize)]
     enum Op {
         Read,
         Write(u64),

@@ -63,29 +63,6 @@ pub fn staleness_of(history: &History, options: &Options, is_counted: &Filter) -
     all
 }
 
-impl Staleness {
-    /// Returns the `q`-quantile (nearest rank) of the staleness of all measured reads, in
-    /// nanoseconds. Fresh reads count as 0. Returns 0 if there are no reads.
-    pub fn quantile_ns(&self, q: f64) -> u64 {
-        self.quantile(q, |stale| stale.behind_ns)
-    }
-
-    /// Like [`quantile_ns`](Self::quantile_ns), but in versions.
-    pub fn quantile_versions(&self, q: f64) -> u32 {
-        self.quantile(q, |stale| stale.versions)
-    }
-
-    fn quantile<T: Ord + Default + Copy>(&self, q: f64, of: impl Fn(&Stale) -> T) -> T {
-        let rank = (q.clamp(0.0, 1.0) * self.reads as f64).ceil().max(1.0) as u64;
-        let fresh = self.reads - self.stale.len() as u64;
-        let mut behind: Vec<T> = self.stale.iter().map(of).collect();
-        behind.sort_unstable();
-        let position =
-            rank.checked_sub(fresh + 1).and_then(|position| behind.get(position as usize));
-        position.copied().unwrap_or_default()
-    }
-}
-
 fn measure_key(history: &History, object: &Object<'_>, all: &mut Staleness) {
     let acknowledged = AcknowledgedWrites::new(object);
     let mut completed = FenwickTree::new(acknowledged.calls.len());

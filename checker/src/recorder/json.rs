@@ -90,7 +90,7 @@ impl<Op: Serialize, Ret: Serialize> TypedHistory<Op, Ret> {
 }
 
 impl<Op: DeserializeOwned, Ret: DeserializeOwned> TypedHistory<Op, Ret> {
-    /// Reads a history that was written by [`write`](Self::write), or one in any other format that
+    /// Reads a history that a [`Recorder`](super::Recorder) saved, or one in any other format that
     /// `rashomon check` reads.
     ///
     /// # Errors

@@ -40,6 +40,7 @@ pub use crate::program::model::ModelProgram;
 pub use crate::transactions::level::Level;
 pub use error::CheckError;
 pub use guarantees::Guarantees;
+pub use input::detect::ModelChoice;
 pub use report::Report;
 #[cfg(feature = "stream")]
 pub use stream::Stream;

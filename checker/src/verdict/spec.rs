@@ -124,7 +124,7 @@ impl Spec {
     }
 
     /// Declares that the [guarantees](Self::guarantees) say nothing about the store's clocks, unless
-    /// they name imperfect ones. If neither [`clocks`](Self::clocks) nor [`system`](Self::system) does,
+    /// they name imperfect ones. Unless [`clocks`](Self::clocks) states them,
     /// a violation that needs perfect clocks is then undecided, as in `rashomon check`.
     #[must_use]
     pub fn unstated_clocks(self) -> Self {

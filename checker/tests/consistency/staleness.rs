@@ -49,13 +49,6 @@ fn staleness_matches_the_definition() {
         assert_eq!(actual, expected, "seed {seed}: {ops:#?}");
         let counts = (measured.len() as u64, (reads.len() - measured.len()) as u64);
         assert_eq!((found.reads, found.unjudged), counts, "seed {seed}");
-        let mut times: Vec<u64> = measured.iter().map(|(_, time)| *time).collect();
-        times.sort_unstable();
-        for (q, index) in [(0.0, 0), (0.5, times.len().div_ceil(2).max(1) - 1)] {
-            let quantile = times.get(index).copied().unwrap_or(0);
-            assert_eq!(found.quantile_ns(q), quantile, "seed {seed}");
-        }
-        assert_eq!(found.quantile_ns(1.0), times.last().copied().unwrap_or(0), "seed {seed}");
         fresh += found.reads - found.stale.len() as u64;
         stale += found.stale.len() as u64;
         unjudged += found.unjudged;
@@ -72,8 +65,6 @@ fn a_read_two_versions_behind_is_reported() {
     assert_eq!((found.reads, found.unjudged), (2, 0));
     let [stale] = found.stale[..] else { panic!("{found:?}") };
     assert_eq!((stale.op.0, stale.versions, stale.behind_ns), (3, 2, 150));
-    assert_eq!((found.quantile_ns(0.5), found.quantile_ns(0.99)), (0, 150));
-    assert_eq!((found.quantile_versions(0.5), found.quantile_versions(1.0)), (0, 2));
 }
 
 #[test]
@@ -81,7 +72,6 @@ fn only_unambiguous_register_reads_are_measured() {
     let (ops, end) = parse("1 n1 increment 1\n 2 n2 read 0");
     let found = staleness(&history(&ops, end), &Options::default());
     assert_eq!((found.reads, found.unjudged, found.stale.len()), (0, 1, 0));
-    assert_eq!((found.quantile_ns(0.99), found.quantile_versions(0.99)), (0, 0));
     // A read of a value that was written twice is not measured either.
     let (ops, end) = parse("1 n1 write 1\n 2 n2 write 1\n 2 n2 read 1");
     let found = staleness(&history(&ops, end), &Options::default());

@@ -8,6 +8,7 @@ use std::time::Duration;
 use rashomon_checker::consistency::Guarantee;
 use rashomon_checker::internal::history::event::Event;
 use rashomon_checker::internal::history::read::{ReadOptions, load_file};
+use rashomon_checker::internal::verdict::check::self_checked;
 use rashomon_checker::internal::verdict::error::EvaluationError;
 use rashomon_checker::internal::verdict::finding::{Finding, FindingKind, Findings};
 use rashomon_checker::internal::verdict::guarantees::has_provisional_violation;
@@ -215,7 +216,7 @@ fn check_history(
     (recovery, mut findings): End,
     scope: &Scope,
 ) -> Result<Judged, EvaluationError> {
-    let report = match Report::of_self_checked(&history) {
+    let report = match self_checked::report_of(&history) {
         Some(report) => report,
         None => check_against_model(plan, &scope.checker_spec(plan)?, &history)?,
     };

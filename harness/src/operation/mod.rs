@@ -39,6 +39,11 @@ pub struct Operation {
 }
 
 impl Operation {
+    /// Creates an operation on `key`.
+    pub fn new(f: &str, key: Value, value: impl Into<Value>) -> Self {
+        Operation { f: f.into(), key: Some(key), value: value.into() }
+    }
+
     /// Returns whether the operation is read-only. An indeterminate read constrains nothing, so it
     /// can be recorded as failed.
     pub fn is_read(&self) -> bool {
@@ -61,11 +66,6 @@ impl Operation {
 
 #[doc(hidden)]
 impl Operation {
-    /// Creates an operation on `key`.
-    pub fn new(f: &str, key: Value, value: impl Into<Value>) -> Self {
-        Operation { f: f.into(), key: Some(key), value: value.into() }
-    }
-
     /// Creates a read of `key` with the function `f`.
     pub fn read(f: &str, key: Value) -> Self {
         Operation::new(f, key, Value::Nil)

@@ -428,7 +428,7 @@ pub fn faults(events: &[Event]) -> Vec<FaultSpan> {
                 span.observed = text_field(&event.value, "observed");
             }
             (TOOK_EFFECT, Some(span)) => {
-                (span.took_effect, span.took_effect_ns) = (true, event.time)
+                (span.took_effect, span.took_effect_ns) = (true, event.time);
             }
             ("heal" | TOOK_EFFECT, None) => {}
             (kind, _) => {
@@ -452,12 +452,6 @@ pub fn faults(events: &[Event]) -> Vec<FaultSpan> {
     let mut spans: Vec<FaultSpan> = spans.into_values().collect();
     sort::by(&mut spans, |span| span.from_ns);
     spans
-}
-
-/// Returns the ID of the fault that `event` is about, if it is about one.
-pub fn fault_id(event: &Event) -> Option<u64> {
-    let event = events_of_process(std::slice::from_ref(event), "nemesis").next()?;
-    integer_field(&event.value, "fault")
 }
 
 /// Returns all observed leader changes, including the first election.

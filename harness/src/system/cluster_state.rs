@@ -33,7 +33,7 @@ pub enum Ending {
     /// Waits for this duration, then reads every key repeatedly until the nodes agree.
     ReadUntilAgreed(Duration),
     /// Waits for this duration, then reads every key once at each node. Only failed reads are
-    /// retried, and [`Cluster::settled`] is not called.
+    /// retried, and [`Cluster::settled`](super::Cluster::settled) is not called.
     ReadOnce(Duration),
     /// Makes no final reads.
     NoReads,

@@ -3,7 +3,7 @@
 use super::VirtualTime;
 use std::sync::Arc;
 
-/// Properties of a system that its [`Profile`] does not have.
+/// Properties of a system that its [`Profile`](super::Profile) does not have.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Properties {

@@ -79,7 +79,7 @@ fn kind_entry(kind: &Kind, identified: Option<&Identified>, place: &Path) -> Ent
             ),
             Fact::schedule(&short.result.steps, short.result.is_minimal),
             Fact::command(&short.result.command),
-            command.labelled("whole run").as_detail(),
+            command.labelled("whole run").into_detail(),
         ]);
     } else {
         let describe = |short: &MinimisedRun| {

@@ -123,9 +123,9 @@ fn finding_entry(number: usize, finding: &SuspectedBug, find_run: FindRun<'_>) -
         Fact::example(&finding.why),
         Fact::counterexample(&finding.proof),
         Fact::logged(&finding.evidence),
-        Fact::text("severity", finding.severity.as_str()).as_detail(),
-        Fact::lines("symptoms", finding.symptoms.iter().map(symptom)).as_detail(),
-        Fact::text("first seen", format!("after {}", elapsed(finding.found_after))).as_detail(),
+        Fact::text("severity", finding.severity.as_str()).into_detail(),
+        Fact::lines("symptoms", finding.symptoms.iter().map(symptom)).into_detail(),
+        Fact::text("first seen", format!("after {}", elapsed(finding.found_after))).into_detail(),
         Fact::associations(&finding.associations),
         Fact::schedule(&finding.schedule, finding.is_minimised),
         Fact::command_of_run(&finding.command, directory.as_deref()),
@@ -138,7 +138,7 @@ fn finding_entry(number: usize, finding: &SuspectedBug, find_run: FindRun<'_>) -
     facts.extend([
         report(run, find_run),
         Fact::links(BUG_REPORT_LABEL, run.map(bug_report)),
-        other_violations(&finding.others, find_run).as_detail(),
+        other_violations(&finding.others, find_run).into_detail(),
     ]);
     let mut extent = format!("seen in {}", many(finding.seen, "run"));
     extent.extend(finding.drill.iter().map(|activity| format!(" (drill: {activity})")));

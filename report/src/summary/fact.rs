@@ -71,7 +71,7 @@ impl Fact {
 
     /// Leaves the fact out of a terminal's summary, unless it is verbose.
     #[must_use]
-    pub(crate) fn as_detail(self) -> Self {
+    pub(crate) fn into_detail(self) -> Self {
         Fact { is_detail: true, ..self }
     }
 

@@ -118,7 +118,8 @@ fn inconclusive_note(title: String, first: &Example) -> Note {
     let facts = vec![
         Fact::error(format!("seed {}: {}", first.seed, first.why)),
         Fact::command(&first.command),
-        Fact::report(first.run.as_deref(), &|run| format!("in the subdirectory {run}")).as_detail(),
+        Fact::report(first.run.as_deref(), &|run| format!("in the subdirectory {run}"))
+            .into_detail(),
     ];
     Note { topic: Topic::Inconclusive, entry: Entry { facts, ..Entry::titled(title, "") } }
 }

@@ -32,7 +32,7 @@ fn sample_view() -> SummaryView {
     let kind = Entry {
         facts: vec![
             Fact::counterexample("|- read -|\n\nvalid results: 1\n"),
-            Fact::text("severity", "wrong result").as_detail(),
+            Fact::text("severity", "wrong result").into_detail(),
             Fact::associations(&serde_json::from_value::<Vec<_>>(associations).unwrap()),
             Fact::schedule(&["at 1s cut n1 | rest".into()], true),
             Fact::command("rashomon sim"),

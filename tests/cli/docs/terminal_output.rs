@@ -235,7 +235,7 @@ fn a_campaign_without_a_violation() {
 #[test]
 #[ignore = "gate"]
 fn a_campaign_with_one_kind_of_violation() {
-    let output = run_tested_commands(&TestDir::new(), "docs/campaigns.md", 1);
+    let Some(output) = run_tested_commands(&TestDir::new(), "docs/campaigns.md", 1) else { return };
     assert!(output.contains(" of 1 kind in "), "{output}");
     assert_snapshot("campaign-one-kind", &output);
 }

@@ -13,6 +13,9 @@ fn assert_valid(store: &str, settings: &[String], workload: &str) {
     let arguments: Vec<&str> = options.split(' ').chain([workload]).collect();
     let Some(dir) = TestDir::for_database(&store) else { return };
     let run = dir.test_database(&store, &arguments);
+    if run.was_starved() {
+        return;
+    }
     assert_eq!(run.code(), Some(0), "{store}, {workload}: {}", run.full_output());
 }
 

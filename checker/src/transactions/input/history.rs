@@ -216,7 +216,7 @@ impl History {
     }
 
     /// Returns whether the history has no transactions.
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.txns.is_empty()
     }
 

@@ -114,7 +114,7 @@ impl Spec {
             let name = crate::common::text::one_line(&event.process);
             return Err(CheckError::NamedClient { file, line: event.line, name });
         }
-        if let Some(mut report) = Report::of_self_checked(&history).filter(|_| !self.is_explicit())
+        if let Some(mut report) = self_checked::report_of(&history).filter(|_| !self.is_explicit())
         {
             report.attach_history(file, Loaded { history, format, warnings });
             report.record_durations(read, began);

@@ -11,23 +11,21 @@ use crate::verdict::report::Report;
 /// that mark the beginning and the end of such a run.
 pub const SELF_CHECKED: &str = "commands";
 
-impl Report {
-    /// Returns the report on `history`, if that belongs to a run whose commands check the store.
-    pub fn of_self_checked(history: &History) -> Option<Self> {
-        let is_marker = |event: &&Event| {
-            &*event.f == SELF_CHECKED
-                && matches!(&event.process, Process::Named(name) if &**name == Finding::PROCESS)
-        };
-        let events = history.named_events();
-        let last_marker = events.iter().rfind(is_marker).filter(|_| history.is_empty())?;
-        let mut findings = Findings::of_events(events);
-        if last_marker.value.as_text() != Some("end") {
-            let message = "the history ends before the commands did, so a failure may be missing";
-            findings.add(Finding::new(FindingKind::Interrupted, message));
-        }
-        let mut report = Report::new(None, 0);
-        SELF_CHECKED.clone_into(&mut report.model);
-        report.add_outcomes_and_findings(Outcomes::default(), findings);
-        Some(report)
+/// Returns the report on `history`, if that belongs to a run whose commands check the store.
+pub fn report_of(history: &History) -> Option<Report> {
+    let is_marker = |event: &&Event| {
+        &*event.f == SELF_CHECKED
+            && matches!(&event.process, Process::Named(name) if &**name == Finding::PROCESS)
+    };
+    let events = history.named_events();
+    let last_marker = events.iter().rfind(is_marker).filter(|_| history.is_empty())?;
+    let mut findings = Findings::of_events(events);
+    if last_marker.value.as_text() != Some("end") {
+        let message = "the history ends before the commands did, so a failure may be missing";
+        findings.add(Finding::new(FindingKind::Interrupted, message));
     }
+    let mut report = Report::new(None, 0);
+    SELF_CHECKED.clone_into(&mut report.model);
+    report.add_outcomes_and_findings(Outcomes::default(), findings);
+    Some(report)
 }

@@ -176,7 +176,7 @@ mod tests {
     fn a_key_is_written_first_if_its_last_update_was_not_served() {
         for (outcome, first) in [
             (Outcome::Ok(Value::Nil), "a"),
-            (Outcome::Fail(format!("{}3", MISMATCH)), "a"),
+            (Outcome::Fail(format!("{MISMATCH}3")), "a"),
             (Outcome::Fail("locked".into()), "b"),
             (Outcome::Info("timeout".into()), "b"),
         ] {

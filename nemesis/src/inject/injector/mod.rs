@@ -463,7 +463,7 @@ impl<W: Network> Injector<W> {
                     active.has_jumped = true;
                 }
                 NodeFault::ClockDrift(_) | NodeFault::ClockStrobe(_) => {
-                    active.clock_rate = node_fault
+                    active.clock_rate = node_fault;
                 }
                 NodeFault::Stall(by) => active.sync_delay = by,
                 NodeFault::FullDisk => active.disk_full = true,

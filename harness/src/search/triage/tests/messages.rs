@@ -143,7 +143,7 @@ fn an_exit_that_was_stored_without_its_last_error_is_still_the_same_finding() {
 
 #[test]
 fn a_crash_during_a_stop_is_titled_so_before_it_is_minimised() {
-    let why = format!("n1 crashed with signal 11{}", DURING_STOP);
+    let why = format!("n1 crashed with signal 11{DURING_STOP}");
     let mut line = run(1, &["signal-11"], "stop");
     line.evidence.as_mut().unwrap().violations[0].why = why;
     assert_eq!(groups(std::slice::from_ref(&line))[0].identity.title(None), "crash during a stop");
