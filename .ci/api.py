@@ -58,7 +58,7 @@ def main() -> int:
         print(*changes, sep="", file=sys.stderr)
         print("error: the API has changed; say so in CHANGELOG.md, and run .ci/api.py --update", file=sys.stderr)
     if len(lines) > MAX_ITEMS:
-        print(f"error: over {MAX_ITEMS} items are visible; move what only our crates use into `internal`", file=sys.stderr)
+        print(f"error: over {MAX_ITEMS} items are visible; move the others into `internal`", file=sys.stderr)
     return int(bool(changes) or len(lines) > MAX_ITEMS)
 
 

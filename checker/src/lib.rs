@@ -114,6 +114,7 @@ mod explain;
 pub mod history;
 mod linearizability;
 mod model;
+#[cfg(feature = "stream")]
 mod online;
 #[cfg(feature = "program")]
 mod program;

@@ -93,6 +93,7 @@ impl Explanation {
     /// Like [`Self::sentence`], for a key whose earlier operations the online checker has
     /// discarded. A discarded operation may have written the observed value, so the sentence does
     /// not claim where the value came from.
+    #[cfg(feature = "stream")]
     pub(crate) fn sentence_for_truncated_history(&self) -> String {
         let formatter = SentenceBuilder { explanation: self };
         match self.cause {
