@@ -431,8 +431,8 @@ async fn wait_for_crash(injector: &mut Injector) {
 async fn a_node_stopped_by_a_full_disk_is_restarted_when_healed() {
     let directory = TempDir::new().expect("create a temporary directory");
     let links = Links::open(Node::first(1)).await.expect("links");
-    // The script exits on the `fill` command.
-    let script = "echo started; while read line; do [ \"$line\" = fill ] && exit 1; done";
+    // The script exits on the `full-disk` command.
+    let script = "echo started; while read line; do [ \"$line\" = full-disk ] && exit 1; done";
     let mut injector = Injector::new(links, [start(&directory, Node(1), script)]);
     until("start", || starts(directory.path(), Node(1)) == 1).await;
     apply(&mut injector, "full-disk n1").await;

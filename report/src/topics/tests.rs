@@ -98,7 +98,7 @@ fn faults_are_defined() {
     assert_defined(FaultKind::ALL.map(FaultKind::name));
     assert_defined(FileFault::ALL.map(FileFault::name));
     assert_defined(Shutdown::ALL.map(Shutdown::verb));
-    let others = "cut hold slow lose limit reset squeeze drift strobe stall clock-strobe bit-rot \
+    let others = "cut hold slow lose limit reset squeeze clock-drift stall clock-strobe bit-rot \
                   crash-point disk-error admin";
     assert_defined(others.split(' '));
 }

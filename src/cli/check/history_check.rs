@@ -127,8 +127,8 @@ impl<'a> HistoryCheck<'a> {
         Ok(self.attach_likely_cause(report))
     }
 
-    /// Returns a warning if the run's results record a violation that its history does not. Earlier
-    /// releases did not write invariant violations or failed recoveries to the history.
+    /// Returns a warning if the run's results record a violation that its history does not. A
+    /// stored history may lack invariant violations and failed recoveries.
     fn violation_missing_from_history(&self) -> Option<String> {
         let path = self.source.path().filter(|_| !self.system.is_empty())?;
         let results = Results::read(&RunDir::open(path.parent()?)).ok()??;

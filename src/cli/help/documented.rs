@@ -145,7 +145,6 @@ fn check_command_parses(documented: &DocumentedCommand) -> Result<(), clap::Erro
 }
 
 #[test]
-#[ignore = "gate"]
 fn every_documented_command_line_parses() {
     let mut pages = Vec::new();
     collect_markdown_files(Path::new(env!("CARGO_MANIFEST_DIR")), &mut pages);

@@ -1,7 +1,7 @@
 //! The help of the commands: their groups and examples, and the short form that `-h` prints.
 
 // The manual has commands for databases, which need Linux.
-#[cfg(all(test, target_os = "linux"))]
+#[cfg(all(test, target_os = "linux", feature = "databases"))]
 mod documented;
 
 use std::collections::BTreeMap;

@@ -94,7 +94,7 @@ fn a_shard_of_an_earlier_release_is_completed_and_merged() {
 
     run(&dir, &format!("{command} --out old"), 0);
     let partial = run(&dir, "merge old", 3).stderr;
-    assert!(partial.contains("2 earlier runs not reused, because an earlier release"), "{partial}");
+    assert!(partial.contains("2 earlier runs not reused, because the checksums"), "{partial}");
     run(&dir, &format!("{} --out old", command.replace("2/2", "1/2")), 0);
     let merged = run(&dir, "merge old --json", 0);
     let summary: Value = serde_json::from_str(&merged.stdout).expect("a summary");

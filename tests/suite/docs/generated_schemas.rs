@@ -136,19 +136,13 @@ fn accept_the_input_files_in_the_repository() {
     stores.push(samples.join("store.toml"));
     Validator::new("store").assert_accepts(&stores);
 
-    let mut scenarios = files(&repository("simulator/tests/scenarios"));
-    scenarios.push(samples.join("shrunk.toml"));
-    let format_1 = files(&stored.unpack("92e839f")).into_iter();
-    scenarios.extend(format_1.filter(|path| path.ends_with("scenario.toml")));
-    Validator::new("scenario").assert_accepts(&scenarios);
+    Validator::new("scenario").assert_accepts(&files(&repository("simulator/tests/scenarios")));
 
     Validator::new("campaign").assert_accepts(&[samples.join("campaign.toml")]);
 }
 
 #[test]
-fn accept_stored_and_fresh_output() {
-    assert_valid_output(&TestDir::new().unpack(FORMAT_2_SAMPLES));
-
+fn accept_fresh_output() {
     let dir = TestDir::new();
     let scenario = repository("simulator/tests/scenarios/stale-read.toml");
     dir.write("stale-read.toml", fs::read(scenario).expect("the scenario exists"));

@@ -256,7 +256,7 @@ mod tests {
             took_effect: true,
             took_effect_ns: None,
             observed: String::new(),
-            unscheduled: false,
+            unscheduled: kind == "slow-cpu",
         };
         let affected_nodes = affected_nodes(&fault, &nodes);
         affected_nodes.into_iter().map(|(node, condition, _)| (node.clone(), condition)).collect()

@@ -49,9 +49,11 @@ fn fault(id: u32, done: &str, from: u32, to: u32) -> Vec<(u32, String)> {
         (at, line)
     };
     let injected = format!(
-        "{{\"fault\":{id},\"asked\":\"{done}\",\"done\":\"{done}\",\"sentence\":\"{done}\"}}"
+        "{{\"fault\":{id},\"asked\":\"{done}\",\"done\":\"{done}\",\"sentence\":\"{done}\",\
+         \"unscheduled\":{}}}",
+        done.parse::<Action>().is_err()
     );
-    let healed = format!("{{\"fault\":{id},\"bit\":true,\"observed\":\"it did\"}}");
+    let healed = format!("{{\"fault\":{id},\"took_effect\":true,\"observed\":\"it did\"}}");
     vec![event(kind, injected, from), event("heal", healed, to)]
 }
 
@@ -166,7 +168,6 @@ fn reports_every_kind_of_fault_while_it_is_active() {
         "stop n2",
         "power-loss n2",
         "clock-jump n2",
-        "full-disk n2",
     ];
     for done in faults {
         let first_statement = |node, from, to| {

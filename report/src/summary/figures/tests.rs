@@ -119,7 +119,7 @@ fn runs_of_an_earlier_release_are_not_shown_as_zeros_or_as_untested() {
     }
     lines[0] = valid_runs(&plan, &typical_measures()).remove(0);
     let resumed = page(&plan, &lines);
-    assert!(resumed.contains("logged 3 of 4 runs") && resumed.contains("<span>2 of 3</span>"));
+    assert!(resumed.contains("For 3 of 4 runs") && resumed.contains("<span>2 of 3</span>"));
     assert!(!resumed.contains("Never tested") && !resumed.contains("Every kind of fault"));
 }
 
