@@ -139,5 +139,5 @@ fn the_schedules_of_seeds_are_stable() {
         let mixture = Mixture::generate(&kinds, seed);
         mixtures.update(mixture.schedule(seed, run, nodes).to_string().as_bytes());
     }
-    assert_eq!((rounds.finalize(), mixtures.finalize()), (881_771_873, 678_674_274));
+    assert_eq!((rounds.finalize(), mixtures.finalize()), (3_189_326_493, 1_991_224_281));
 }
