@@ -131,7 +131,7 @@ fn etcd_runs_with_the_configuration_of_the_user() {
         std::fs::read_to_string(dir.latest_run().join("plan.toml")).expect("plan.toml exists");
     let file = std::fs::canonicalize(dir.path().join("mine.yml")).expect("the file exists");
     assert!(plan.contains(&format!("etcd:config={}", file.display())), "{plan}");
-    let missing_binary = dir.rashomon(&["test", "--store", "etcd", "--version", "no/such/etcd"]);
+    let missing_binary = dir.rashomon(&["test", "--store", "etcd", "--binary", "no/such/etcd"]);
     assert_eq!(missing_binary.code(), Some(2), "{}", missing_binary.full_output());
     assert!(
         missing_binary.stderr.contains("program=no/such/etcd: No such file"),
@@ -260,7 +260,7 @@ fn a_failed_start_quotes_the_cause_and_not_the_usage_text() {
     dir.write("etcd", "#!/bin/sh\nexec etcd --no-such-flag\n");
     let executable = std::fs::Permissions::from_mode(0o755);
     std::fs::set_permissions(dir.path().join("etcd"), executable).unwrap();
-    let run = dir.rashomon(&["test", "--store", "etcd", "--version", "./etcd"]);
+    let run = dir.rashomon(&["test", "--store", "etcd", "--binary", "./etcd"]);
     assert_eq!(run.code(), Some(4), "{}", run.full_output());
     assert!(run.stderr.contains("not defined: -no-such-flag"), "{}", run.full_output());
 }

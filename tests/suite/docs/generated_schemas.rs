@@ -171,7 +171,7 @@ fn accept_other_spellings_and_reject_mistakes() {
         ("store", "[[roles]]\nname = 'a'\nstart = 'a'\n", "count = '{shards}'", "count = true"),
         ("campaign", "", "time_limit = '2s'", "timelimit = '2s'"),
         ("campaign", "", "sim = true", "sim = 'yes'"),
-        ("scenario", scenario, "contract = 'linearizable'", "contrat = 'linearizable'"),
+        ("scenario", scenario, "guarantees = 'linearizable'", "guarantee = 'linearizable'"),
         ("scenario", scenario, "environment.loss = '1%'", "environment.los = '1%'"),
         ("scenario", scenario, "environment.every.pause = '1s'", "environment.every.paws = '1s'"),
     ] {

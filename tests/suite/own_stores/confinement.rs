@@ -248,7 +248,7 @@ fn a_missing_include_is_reported_with_its_line() {
         "test",
         "--store",
         "redis",
-        "--version",
+        "--binary",
         "/bin/sh",
         "--config",
         "redis.conf",

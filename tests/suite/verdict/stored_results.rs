@@ -33,7 +33,9 @@ fn stored_results_have_findings_that_imply_their_verdict() {
     for path in RELEASES.into_iter().flat_map(|release| results_files(&dir.unpack(release))) {
         let (json, name) = (read(&path), path.display());
         let results = parse(&json);
-        assert_eq!(json!([results.verdict, results.why]), json!([json["verdict"], json["why"]]));
+        // Reports derive the remark about an expected anomaly from the guarantees.
+        let why = json["why"].as_str().unwrap().split("; not linearizable, as expected").next();
+        assert_eq!(json!([results.verdict, results.why]), json!([json["verdict"], why]));
         assert_eq!(results.findings().verdict(), results.verdict, "{name}");
         assert_eq!(parse(&json!(results)).findings(), results.findings(), "{name}");
         if json.get("findings").is_none() {
