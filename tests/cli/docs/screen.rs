@@ -146,13 +146,13 @@ fn the_results_of_guarantees_fit_a_narrow_terminal() {
 }
 
 #[test]
-#[ignore = "gate"]
+#[ignore = "slow tier"]
 fn the_commands_of_the_readme_leave_a_tidy_screen() {
     Directories::with(&[]).expect("nothing is needed").run_page("README.md");
 }
 
 #[test]
-#[ignore = "gate"]
+#[ignore = "slow tier"]
 fn the_commands_of_the_tutorial_leave_a_tidy_screen() {
     let Some(directories) = Directories::with(&[Need::Sandbox, Need::Python]) else { return };
     directories.run_page("docs/tutorial.md");

@@ -148,6 +148,7 @@ http.server.HTTPServer((host, int(port)), Handler).serve_forever()",
 
 #[cfg(target_os = "linux")]
 #[test]
+#[ignore = "slow tier"]
 fn a_copy_of_a_run_is_repeated_without_its_project_until_a_violation() {
     use rashomon_harness::internal::run_files::transcript::{Purpose, Sent, Server};
     use rashomon_harness::results::Results;
@@ -201,6 +202,7 @@ fn options_for_a_live_runs_directory_are_rejected_elsewhere() {
 
 #[test]
 #[cfg(target_os = "linux")]
+#[ignore = "slow tier"]
 fn relative_paths_keep_their_meaning_when_the_saved_files_are_used() {
     use std::os::unix::fs::PermissionsExt;
 

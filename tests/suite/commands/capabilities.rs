@@ -57,6 +57,7 @@ fn every_command_refuses_what_cannot_be_tested_before_anything_starts() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn every_command_narrows_its_defaults_to_an_external_store_without_cas() {
     let Some(dir) = TestDir::with(&[Need::Python]).map(with_guide_files) else { return };
     let python = dir.python();

@@ -23,6 +23,7 @@ fn find_finding<'a>(findings: &'a [Value], area: &str, faults: &str) -> &'a Valu
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn doctor_probes_faults_and_explains_unavailable_ones() {
     let Some(dir) = TestDir::with(&[Need::Sandbox]) else { return };
     let finished = dir.rashomon(&["doctor", "--json"]);
@@ -67,6 +68,7 @@ fn the_store_option_limits_doctor_to_what_that_store_needs() {
 
 #[cfg(target_os = "linux")]
 #[test]
+#[ignore = "slow tier"]
 fn doctor_prints_the_binary_of_a_store_and_its_version() {
     use std::os::unix::fs::PermissionsExt;
 

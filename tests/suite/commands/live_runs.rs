@@ -96,6 +96,7 @@ fn a_run_of_transactions_ends_at_its_first_violation() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn an_eventual_store_meets_its_guarantees_without_being_linearizable() {
     let dir = TestDir::new();
     let store = "eventual:siblings,sessions";
@@ -268,6 +269,7 @@ fn wait_for_history(dir: &TestDir, events: usize) {
 /// the output mentions that it is not linearizable. Checking the stored history gives the same
 /// result.
 #[test]
+#[ignore = "slow tier"]
 fn the_history_of_an_eventual_store_can_be_checked_against_its_guarantees() {
     let dir = TestDir::new();
     let run = dir.rashomon(&[

@@ -47,6 +47,7 @@ const WRITERS: [(&str, &str, i32, i32); 20] = [
 ];
 
 #[test]
+#[ignore = "slow tier"]
 fn an_output_file_replaces_only_an_earlier_output() {
     const SIM: &str = "--store single --workload register --nemesis none --time-limit 2s";
     let dir = TestDir::new();

@@ -176,6 +176,7 @@ const SIMULATED: [(&str, &str, &str); 5] = [
 ];
 
 #[test]
+#[ignore = "slow tier"]
 fn every_option_changes_a_simulation_or_is_refused() {
     for (command, base, refused) in SIMULATED {
         assert_options_act(command, base, simulated_effect, &format!("{refused} {LIVE_ONLY}"));
@@ -183,6 +184,7 @@ fn every_option_changes_a_simulation_or_is_refused() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn every_option_changes_the_plan_of_a_live_run_or_is_refused() {
     assert_options_act("test", BASE, live_plan, "--seeds");
     assert_options_act("campaign --jobs 1 --keep-valid", BASE, live_plan, "");
@@ -204,6 +206,7 @@ fn stores_with_one_setting(store: Store) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn every_store_setting_changes_every_simulation() {
     let mut ignored = Vec::new();
     for (command, base, _) in SIMULATED {
@@ -308,6 +311,7 @@ fn suggested_command(run: &CommandOutput) -> Option<&str> {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn every_command_says_how_to_catch_a_planted_bug_that_it_missed() {
     let dir = TestDir::new();
     let mut suggested = BTreeSet::new();

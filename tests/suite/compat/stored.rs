@@ -26,10 +26,11 @@ const NODE_DEADLINE: Duration = Duration::from_secs(120);
 
 /// Declares a test for each release and group, and lists these pairs in `TESTED`.
 macro_rules! tests {
-    ($($name:ident: $release:literal $group:ident,)*) => {
+    ($($(#[$tier:meta])* $name:ident: $release:literal $group:ident,)*) => {
         pub(super) const TESTED: &[(&str, Group)] = &[$(($release, Group::$group)),*];
         $(
             #[test]
+            $(#[$tier])*
             fn $name() {
                 assert_rows_pass($release, Group::$group);
             }
@@ -75,37 +76,37 @@ mod repeated {
 
     tests! {
         raft_of_92e839f: "92e839f" Raft,
-        other_built_in_stores_of_92e839f: "92e839f" OtherBuiltIn,
-        raft_of_41b64f6: "41b64f6" Raft,
-        other_built_in_stores_of_41b64f6: "41b64f6" OtherBuiltIn,
-        store_files_of_41b64f6: "41b64f6" StoreFile,
-        own_workloads_of_41b64f6: "41b64f6" OwnWorkload,
-        raft_of_d8b315d: "d8b315d" Raft,
-        store_files_of_d8b315d: "d8b315d" StoreFile,
-        own_workloads_of_d8b315d: "d8b315d" OwnWorkload,
-        power_loss_of_d8b315d: "d8b315d" PowerLoss,
+        #[ignore = "slow tier"] other_built_in_stores_of_92e839f: "92e839f" OtherBuiltIn,
+        #[ignore = "slow tier"] raft_of_41b64f6: "41b64f6" Raft,
+        #[ignore = "slow tier"] other_built_in_stores_of_41b64f6: "41b64f6" OtherBuiltIn,
+        #[ignore = "slow tier"] store_files_of_41b64f6: "41b64f6" StoreFile,
+        #[ignore = "slow tier"] own_workloads_of_41b64f6: "41b64f6" OwnWorkload,
+        #[ignore = "slow tier"] raft_of_d8b315d: "d8b315d" Raft,
+        #[ignore = "slow tier"] store_files_of_d8b315d: "d8b315d" StoreFile,
+        #[ignore = "slow tier"] own_workloads_of_d8b315d: "d8b315d" OwnWorkload,
+        #[ignore = "slow tier"] power_loss_of_d8b315d: "d8b315d" PowerLoss,
         hunt_of_d8b315d: "d8b315d" Hunt,
-        raft_of_eff7e0c: "eff7e0c" Raft,
-        store_files_of_eff7e0c: "eff7e0c" StoreFile,
-        own_workloads_of_eff7e0c: "eff7e0c" OwnWorkload,
-        hunt_of_eff7e0c: "eff7e0c" Hunt,
-        raft_of_7ba2a00: "7ba2a00" Raft,
-        store_files_of_7ba2a00: "7ba2a00" StoreFile,
-        own_workloads_of_7ba2a00: "7ba2a00" OwnWorkload,
+        #[ignore = "slow tier"] raft_of_eff7e0c: "eff7e0c" Raft,
+        #[ignore = "slow tier"] store_files_of_eff7e0c: "eff7e0c" StoreFile,
+        #[ignore = "slow tier"] own_workloads_of_eff7e0c: "eff7e0c" OwnWorkload,
+        #[ignore = "slow tier"] hunt_of_eff7e0c: "eff7e0c" Hunt,
+        #[ignore = "slow tier"] raft_of_7ba2a00: "7ba2a00" Raft,
+        #[ignore = "slow tier"] store_files_of_7ba2a00: "7ba2a00" StoreFile,
+        #[ignore = "slow tier"] own_workloads_of_7ba2a00: "7ba2a00" OwnWorkload,
         hunt_of_7ba2a00: "7ba2a00" Hunt,
-        raft_of_2f61e7c: "2f61e7c" Raft,
-        store_files_of_2f61e7c: "2f61e7c" StoreFile,
-        own_workloads_of_2f61e7c: "2f61e7c" OwnWorkload,
-        hunt_of_2f61e7c: "2f61e7c" Hunt,
-        raft_of_2538cb6: "2538cb6" Raft,
-        store_files_of_2538cb6: "2538cb6" StoreFile,
-        own_workloads_of_2538cb6: "2538cb6" OwnWorkload,
-        hunt_of_2538cb6: "2538cb6" Hunt,
+        #[ignore = "slow tier"] raft_of_2f61e7c: "2f61e7c" Raft,
+        #[ignore = "slow tier"] store_files_of_2f61e7c: "2f61e7c" StoreFile,
+        #[ignore = "slow tier"] own_workloads_of_2f61e7c: "2f61e7c" OwnWorkload,
+        #[ignore = "slow tier"] hunt_of_2f61e7c: "2f61e7c" Hunt,
+        #[ignore = "slow tier"] raft_of_2538cb6: "2538cb6" Raft,
+        #[ignore = "slow tier"] store_files_of_2538cb6: "2538cb6" StoreFile,
+        #[ignore = "slow tier"] own_workloads_of_2538cb6: "2538cb6" OwnWorkload,
+        #[ignore = "slow tier"] hunt_of_2538cb6: "2538cb6" Hunt,
         raft_of_2a8316a: "2a8316a" Raft,
-        other_built_in_stores_of_2a8316a: "2a8316a" OtherBuiltIn,
+        #[ignore = "slow tier"] other_built_in_stores_of_2a8316a: "2a8316a" OtherBuiltIn,
         store_files_of_2a8316a: "2a8316a" StoreFile,
-        own_workloads_of_2a8316a: "2a8316a" OwnWorkload,
-        hunt_of_2a8316a: "2a8316a" Hunt,
+        #[ignore = "slow tier"] own_workloads_of_2a8316a: "2a8316a" OwnWorkload,
+        #[ignore = "slow tier"] hunt_of_2a8316a: "2a8316a" Hunt,
     }
 }
 

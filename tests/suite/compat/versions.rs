@@ -138,6 +138,7 @@ fn a_stored_violation_is_found_again_with_another_seed() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_stored_violation_that_does_not_recur_is_not_reported_as_valid() {
     let workspace = Workspace::new();
     assert_command(&workspace, "rashomon sim --scenario 92e839f/shrunk.toml --out old", 1, &[]);

@@ -98,6 +98,7 @@ impl<'a> Project<'a> {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_power_loss_discards_exactly_the_unsynced_data() {
     let Some(programs) = Programs::shared() else { return };
     let project = Project::new(&programs, false);
@@ -112,12 +113,14 @@ fn damage_hits_the_data_and_a_rollback_keeps_removed_files_removed() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_restart_does_not_hide_unsynced_writes_from_a_later_power_loss() {
     let Some(programs) = Programs::shared() else { return };
     Project::new(&programs, is_root()).assert_restarts_sync_nothing();
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn again_asks_for_a_mounted_file_that_the_run_did_not_save() {
     let Some(programs) = Programs::shared() else { return };
     let project = Project::new(&programs, false);

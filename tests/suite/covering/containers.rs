@@ -104,6 +104,7 @@ fn run(programs: &Programs, prefix: &str, store: &str) -> (CommandOutput, TestDi
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn services_run_as_in_docker_and_leave_the_mounted_files_unchanged() {
     let Some(programs) = Programs::shared() else { return };
     if !rashomon_prerequisite::has(&[Need::UserIds]) {
@@ -128,6 +129,7 @@ fn services_run_as_in_docker_and_leave_the_mounted_files_unchanged() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn roles_get_variables_mounts_and_host_names_with_or_without_an_image() {
     let Some(programs) = Programs::shared() else { return };
     let script = "echo $A $B $(cat /etc/new/file /proc/sys/kernel/hostname) {hostname}; echo x >/etc/new/file";

@@ -179,6 +179,7 @@ fn assert_violation_without_secrets(output: &CommandOutput, directory: &Path) {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_run_saves_only_written_and_needed_files_and_names_those_that_it_withholds() {
     let Some(programs) = Programs::shared() else { return };
     let (dir, home) = (create_project(&programs), programs.directory.sibling());
@@ -224,6 +225,7 @@ fn an_error_in_a_compose_file_quotes_no_secret() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_killed_campaign_leaves_no_secret() {
     let Some(programs) = Programs::shared() else { return };
     let (dir, home) = (create_project(&programs), programs.directory.sibling());

@@ -1,4 +1,4 @@
-//! The cells that the gate runs, each as a test with its own expected outcome.
+//! Chosen cells, each as a test with its own expected outcome. The gate runs some of them.
 //!
 //! Together they have every value of every small dimension. Each outcome is certain, even on a busy
 //! machine: a correct store gets a fault that always takes effect, and a bug gets a workload that
@@ -27,10 +27,11 @@ enum Expected {
 
 /// Declares a test for each cell. A dimension that a cell does not name has its first value.
 macro_rules! cells {
-    ($($name:ident: $expected:ident, seed $seed:literal, $values:literal;)*) => {
+    ($($(#[$tier:meta])* $name:ident: $expected:ident, seed $seed:literal, $values:literal;)*) => {
         const VALUES: &[&str] = &[$($values),*];
         $(
             #[test]
+            $(#[$tier])*
             fn $name() {
                 check(&Cell::with($seed, $values), Expected::$expected);
             }
@@ -39,25 +40,31 @@ macro_rules! cells {
 }
 
 cells! {
+    #[ignore = "slow tier"]
     external_nodes_with_tls: Valid, seed 312,
         "command=test access=external-program workload=register fault=none roam=yes \
          leader=without-term tls=yes durability=fdatasync members=strict start=slow";
+    #[ignore = "slow tier"]
     a_parallel_campaign_of_compose_services: Valid, seed 538,
         "command=parallel-campaign access=program workload=counter fault=kill format=rash \
          data=working-directory compose=yes durability=o-tmpfile followers=redirect \
          encoding=gzip members=strict process=forked";
+    #[ignore = "slow tier"]
     a_suite_that_skips_during_a_pause: Valid, seed 624,
         "command=again access=program driver=command runner=pytest habit=skips fault=pause \
          format=json cas=missing data=working-directory compose=yes durability=copy-file-range \
          encoding=gzip secrets=planted";
     a_proper_suite_during_a_declared_outage: Valid, seed 3,
         "driver=command runner=node habit=proper fault=kill user=ordinary start=slow";
+    #[ignore = "slow tier"]
     a_suite_that_cannot_see_lost_writes: Valid, seed 4,
         "driver=command runner=shell habit=swallows fault=kill bug=lost-write";
+    #[ignore = "slow tier"]
     a_crash_point: Valid, seed 725,
         "command=again access=program workload=append fault=crash-point user=ordinary format=rash \
          leader=undeclared data=working-directory tls=yes durability=mprotect encoding=gzip \
          process=forked";
+    #[ignore = "slow tier"]
     a_saved_copy_of_a_queue: Valid, seed 734,
         "command=test access=program workload=queue fault=save roam=yes data=confined \
          durability=o-dsync encoding=gzip process=forked";
@@ -69,13 +76,16 @@ cells! {
         "command=hunt access=tables workload=lease fault=random-pause format=rash \
          leader=undeclared data=working-directory durability=fsync reply=found start=slow \
          secrets=planted";
+    #[ignore = "slow tier"]
     a_commands_history_with_a_new_member: Valid, seed 745,
         "command=campaign access=program driver=history workload=write-skew fault=add format=json \
          leader=undeclared data=confined durability=rename encoding=chunked";
+    #[ignore = "slow tier"]
     a_power_loss_of_a_compose_service: Valid, seed 758,
         "command=campaign access=tables workload=list-append fault=power-loss leader=without-term \
          data=private-directory compose=yes durability=msync followers=redirect encoding=gzip \
          start=slow process=forked";
+    #[ignore = "slow tier"]
     a_missing_fsync_without_a_power_loss: Valid, seed 2,
         "command=parallel-campaign access=program workload=watch fault=clock-drift \
          leader=undeclared tls=yes bug=missing-fsync durability=dup reply=found \
@@ -85,17 +95,21 @@ cells! {
         "command=compare access=program workload=log fault=random-cpu roam=yes user=ordinary \
          format=rash leader=undeclared cas=missing data=private-directory bug=stale-read \
          durability=exchange followers=redirect start=slow process=forked";
+    #[ignore = "slow tier"]
     duplicates_that_two_tests_see: ShowsBug, seed 430,
         "command=campaign access=program driver=command runner=pytest habit=two-tests \
          fault=random-restart format=json leader=undeclared cas=missing data=private-directory \
          compose=yes tls=yes bug=duplicate durability=fdatasync followers=redirect \
          encoding=chunked secrets=planted";
+    #[ignore = "slow tier"]
     stale_reads_that_a_suite_in_a_temporary_directory_sees: ShowsBug, seed 5,
         "driver=command runner=go habit=temporary-directory fault=kill bug=stale-read";
+    #[ignore = "slow tier"]
     a_crash: ShowsBug, seed 709,
         "command=test access=program workload=rw-register fault=none roam=yes user=ordinary \
          leader=without-term cas=missing data=private-directory bug=crash durability=child \
          encoding=chunked start=slow process=forked";
+    #[ignore = "slow tier"]
     damaged_values: ShowsBug, seed 729,
         "command=compare access=external workload=set fault=inject user=ordinary cas=missing \
          data=private-directory compose=yes bug=damaged-value durability=rwf-dsync reply=late \
@@ -105,6 +119,7 @@ cells! {
          data=working-directory compose=yes tls=yes bug=lost-write durability=syncfs \
          followers=redirect encoding=chunked secrets=planted";
 
+    #[ignore = "slow tier"]
     a_suite_with_the_wrong_address: Unknown, seed 6,
         "driver=command runner=shell habit=wrong-address fault=kill user=ordinary bug=lost-write";
 

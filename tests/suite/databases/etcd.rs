@@ -11,6 +11,7 @@ fn test(dir: &TestDir, store: &str, arguments: &[&str]) -> CommandOutput {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn etcd_is_linearizable_under_partitions_kills_pauses_and_clock_drift() {
     let Some(dir) = TestDir::for_database("etcd") else { return };
     let schedule = "then wait 1s; then cut leader | rest; then wait 2s; then heal; then wait 1s; \
@@ -60,6 +61,7 @@ fn etcd_is_linearizable_during_membership_changes() {
 /// A new member exits if it asks a restarting peer for the member list, which is incomplete until
 /// that peer has replayed its log.
 #[test]
+#[ignore = "slow tier"]
 fn a_member_that_fails_to_join_is_removed_again() {
     let Some(dir) = TestDir::for_database("etcd") else { return };
     let script = r#"#!/bin/sh

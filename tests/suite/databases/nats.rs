@@ -31,6 +31,7 @@ fn nats_is_not_linearizable_with_slow_links() {
 
 /// The user's configuration applies, except for names, addresses and paths.
 #[test]
+#[ignore = "slow tier"]
 fn nats_runs_with_the_configuration_of_the_user() {
     let Some(dir) = TestDir::for_database("nats") else { return };
     let config = "server_name: mine\nmax_payload: 2MB\ncluster {\n  name: other\n}\n\

@@ -129,6 +129,7 @@ pub(crate) fn schemas(store: &str) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn varied_statements_are_linearizable_during_every_admin_action() {
     let store = "postgres:statements=varied,two_phase=varied,max-value-size=9000";
     assert_statements_work(store, "register", "", "");

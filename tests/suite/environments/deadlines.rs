@@ -12,12 +12,14 @@ fn recover(mode: &str, script: &str, timeout: &str) -> Option<CommandOutput> {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_suspension_does_not_count_against_the_deadline() {
     let Some(run) = recover("wait", r#"sh suspend.sh 12 "$@""#, "10s") else { return };
     assert_eq!(run.code(), Some(0), "{}", run.full_output());
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_store_that_hangs_or_spins_has_not_recovered() {
     let _cpus = CPUS.lock();
     for (mode, script) in
@@ -43,6 +45,7 @@ fn nodes_that_always_fill_the_machine_leave_a_missed_deadline_undecided() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_machine_that_stays_busy_leaves_a_missed_deadline_undecided() {
     let Some(run) = recover("hang", r#"sh suspend.sh mostly "$@""#, "3s") else { return };
     assert_eq!(run.code(), Some(3), "{}", run.full_output());

@@ -7,6 +7,7 @@ use super::{STORES, directory, run, write_maelstrom_node};
 use crate::support::Need;
 
 #[test]
+#[ignore = "slow tier"]
 fn too_few_local_ports_are_named() {
     let Some(dir) = directory(&[]) else { return };
     // With the first range, the proxies cannot listen. With the second, the clients cannot connect.
@@ -21,6 +22,7 @@ fn too_few_local_ports_are_named() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn too_few_processes_are_named() {
     let Some(dir) = directory(&[Need::Root]) else { return };
     // The limit does not apply to root, and the other user may be unable to reach the build.

@@ -23,6 +23,7 @@ fn store(host: &str, port: &str, habit: &str) -> Option<TestDir> {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_localhost_port_leads_to_its_node_and_obeys_the_link() {
     for (network, host, port) in [
         (NAMESPACES, "127.0.0.1", PORTS),
@@ -58,6 +59,7 @@ fn clients_follow_a_redirect_to_a_localhost_port() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn parallel_runs_share_their_ports_neither_with_each_other_nor_with_a_service() {
     let service = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = service.local_addr().unwrap().port();
@@ -76,6 +78,7 @@ fn parallel_runs_share_their_ports_neither_with_each_other_nor_with_a_service() 
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_node_that_listens_elsewhere_is_named_with_the_line_to_change() {
     for network in [NAMESPACES, LOOPBACK] {
         let Some(dir) = store("127.0.0.1", "18481", "") else { return };
@@ -105,6 +108,7 @@ fn the_exit_after_a_denied_write_is_no_violation() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_store_whose_absent_key_is_an_error_is_tested_on_its_written_keys() {
     let options = "--recovery-timeout 3s --operation-timeout 300ms --workload register:keys=200";
     let Some(dir) = store("127.0.0.1", PORTS, "one-error") else { return };

@@ -86,11 +86,13 @@ fn assert_cuts_agree(transport: &str, links: &[&str]) {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_cut_in_either_direction_stops_a_kept_connection() {
     assert_cuts_agree("kept-tcp", &["n1 -> n2", "n2 -> n1"]);
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_cut_stops_new_connections_that_reuse_and_check_their_address() {
     for transport in ["tcp6", "blocking-tcp", "retried-tcp"] {
         assert_cuts_agree(transport, &["n1 | n2"]);
@@ -98,6 +100,7 @@ fn a_cut_stops_new_connections_that_reuse_and_check_their_address() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_cut_stops_datagrams() {
     for (transport, links) in [
         ("udp", "n1 -> n2"),
@@ -126,6 +129,7 @@ fn a_cut_that_traffic_can_bypass_does_not_count() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn socket_calls_have_the_same_results_and_reach_no_other_service() {
     let service = TcpListener::bind("0.0.0.0:0").unwrap();
     let port = service.local_addr().unwrap().port();
@@ -206,6 +210,7 @@ fn a_confined_node_changes_no_file() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_node_can_move_its_files_between_directories() {
     let changes = "mkdir {data}/a; touch {data}/a/f; ln {data}/a/f {data}/f || exit;";
     for settings in ["", "confine = false"] {
@@ -215,6 +220,7 @@ fn a_node_can_move_its_files_between_directories() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn what_needs_mounts_is_refused_before_anything_starts() {
     for setting in [
         "image = 'x'",
@@ -311,6 +317,7 @@ fn doctor_shows_the_fallback_and_tries_its_faults() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn parallel_runs_have_their_own_addresses() {
     let Some(dir) = store("", "tcp", "", "") else { return };
     let campaign = "campaign --store s.toml --nodes 2 --seeds 1..3 --jobs 3 --time-limit 3s --rate 40 \

@@ -29,14 +29,14 @@ macro_rules! environments {
 }
 
 environments! {
-    colour_terminal: Terminal, r#""$@""#;
-    few_open_files: ManyClients, r#"ulimit -Sn 64; "$@""#;
-    low_hard_limit_of_open_files: TooFewFiles, r#"ulimit -n 48; "$@""#;
-    company_proxy: Ordinary, r#"private_network env http_proxy=http://127.0.0.1:9 HTTP_PROXY=http://127.0.0.1:9 no_proxy=localhost "$@""#;
-    suspended: Ordinary, r#"sh suspend.sh 11 "$@""#;
-    programs_under_run: Ordinary, r#"private_run 'n=0; for d in $(echo "$PATH" | tr : " "); do n=$((n + 1)); ln -s "$d" /run/sw$n; p=$p:/run/sw$n; done; PATH=${p#:}' "$@""#;
-    project_under_run: Ordinary, r#"private_run 'mkdir -p /run/media/disk; mount --bind . /run/media/disk; cd /run/media/disk' "$@""#;
-    container: Ordinary, r#"python3 no_namespaces.py "$@""#;
+    #[ignore = "slow tier"] colour_terminal: Terminal, r#""$@""#;
+    #[ignore = "slow tier"] few_open_files: ManyClients, r#"ulimit -Sn 64; "$@""#;
+    #[ignore = "slow tier"] low_hard_limit_of_open_files: TooFewFiles, r#"ulimit -n 48; "$@""#;
+    #[ignore = "slow tier"] company_proxy: Ordinary, r#"private_network env http_proxy=http://127.0.0.1:9 HTTP_PROXY=http://127.0.0.1:9 no_proxy=localhost "$@""#;
+    #[ignore = "slow tier"] suspended: Ordinary, r#"sh suspend.sh 11 "$@""#;
+    #[ignore = "slow tier"] programs_under_run: Ordinary, r#"private_run 'n=0; for d in $(echo "$PATH" | tr : " "); do n=$((n + 1)); ln -s "$d" /run/sw$n; p=$p:/run/sw$n; done; PATH=${p#:}' "$@""#;
+    #[ignore = "slow tier"] project_under_run: Ordinary, r#"private_run 'mkdir -p /run/media/disk; mount --bind . /run/media/disk; cd /run/media/disk' "$@""#;
+    #[ignore = "slow tier"] container: Ordinary, r#"python3 no_namespaces.py "$@""#;
     #[ignore = "slow tier"] busy: Busy, r#"for _ in $(seq 30); do while kill -0 $$; do :; done >/dev/null 2>&1 & done; exec "$@""#;
     #[ignore = "slow tier"] suspended_during_workload: Ordinary, r#"AFTER=invoke sh suspend.sh 11 "$@""#;
     #[ignore = "slow tier"] every_proxy_variable: Ordinary, r#"p=http://127.0.0.1:9; private_network env http_proxy=$p HTTPS_PROXY=$p https_proxy=$p ALL_PROXY=$p all_proxy=$p "$@""#;
@@ -178,6 +178,7 @@ fn test_every_store(setting: Setting, script: &str) {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn the_sandbox_shows_a_project_under_run_but_no_sockets_beside_it() {
     let Some(dir) = directory(&[]) else { return };
     let set_up = "mkdir -p /run/user/1/disk/project /run/service; mount --bind . /run/user/1/disk/project; \

@@ -56,6 +56,7 @@ fn assert_correct_store_passes(storage: &str, schedule: &str) {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_power_loss_exposes_a_missing_fsync() {
     let schedule = "at 1s when n1 calls write on log then power-loss n1 for 100ms";
     assert_only_the_bug_loses_writes("log", "missing-fsync", schedule);
@@ -64,18 +65,21 @@ fn a_power_loss_exposes_a_missing_fsync() {
 /// An unsynced rename can be lost only until the next `fsync` makes it durable. The schedule
 /// therefore cuts the power while the node writes its next snapshot, before it syncs that file.
 #[test]
+#[ignore = "slow tier"]
 fn a_power_loss_exposes_an_unsynced_rename() {
     let schedule = "at 1s when n1 calls write on snapshot.new then power-loss n1 for 100ms";
     assert_only_the_bug_loses_writes("snapshot", "unsynced-rename", schedule);
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_kill_before_the_write_exposes_an_early_acknowledgement() {
     let schedule = "space crash-points by 0s; at 500ms when n1 calls write on log hold 100ms then kill n1 for 100ms";
     assert_only_the_bug_loses_writes("log", "early-ack", schedule);
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_sequence_crashes_a_node_at_the_first_of_two_points_and_goes_on() {
     let schedule = "then wait for 10 writes within 2s
         then when n1 calls rename on no-such-file then stop victim

@@ -42,6 +42,7 @@ echo "panic: slot $$ is already taken"; exit 2"#;
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_program_with_a_sanitizer_runs_under_the_supervisor_with_its_own_options() {
     let sanitizer = Need::Script("echo 'int main(){}' | cc -fsanitize=address -xc -o /dev/null -");
     let Some(dir) = TestDir::with(&[Need::Sandbox, sanitizer]) else { return };

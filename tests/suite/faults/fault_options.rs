@@ -54,6 +54,7 @@ fn simulated_runs_follow_the_interval_and_their_seed() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn no_correct_store_is_accused_with_an_interval_and_zipfian_keys() {
     let dir = TestDir::new();
     for store in ["raft", "raft:reads=lease", "paxos", "single", "eventual", "eventual:sessions"] {
@@ -68,6 +69,7 @@ fn no_correct_store_is_accused_with_an_interval_and_zipfian_keys() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn comparisons_and_campaigns_take_an_interval() {
     let dir = TestDir::new();
     let compare = "compare raft eventual --sim --rate 20 --time-limit 10s --seed 1 --runs 2";
@@ -135,6 +137,7 @@ fn backward_jumps_do_not_affect_the_monotonic_clocks_of_simulated_stores() {
 
 /// The planted bug takes its timestamps from the wall clock, so later writes lose to earlier ones.
 #[test]
+#[ignore = "slow tier"]
 fn a_backward_jump_exposes_wall_clock_timestamps() {
     let dir = TestDir::new();
     let options = "--store eventual:sessions --bug wall-clock --workload register --nodes 1 \

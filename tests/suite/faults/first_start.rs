@@ -15,6 +15,7 @@ const TRACKED: &str = "track first-start; at 600ms power-loss n1 for 50ms";
 const UNSYNCED_IDENTITY: &str = "{data}/state sync identity";
 
 #[test]
+#[ignore = "slow tier"]
 fn a_file_that_the_first_start_never_syncs_is_lost_only_if_tracked() {
     let tracked = run(Disk::Simulated, UNSYNCED_IDENTITY, "", TRACKED);
     let expected = ["the file identity is empty", "unsynced since before the workload"];
@@ -24,6 +25,7 @@ fn a_file_that_the_first_start_never_syncs_is_lost_only_if_tracked() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn files_that_were_set_up_for_a_node_stay_durable() {
     // The store exits if a file whose name starts with `identity` is empty. Their writers are the
     // node's shell, a tool in the node, and a command outside the node.

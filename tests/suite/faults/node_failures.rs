@@ -113,6 +113,7 @@ fn a_node_stopped_from_outside_fails_the_run_without_a_violation() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn an_extra_line_from_a_client_is_not_taken_as_the_next_response() {
     let twice = r#"sys.stdout.write((json.dumps(answer) + "\n") * (1 + (op["f"] == "cas" and os.path.exists("begun")))); sys.stdout.flush()"#;
     let Some(run) = test_changed_store("print(json.dumps(answer), flush=True)", twice, "1") else {
@@ -127,6 +128,7 @@ fn an_extra_line_from_a_client_is_not_taken_as_the_next_response() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_store_file_declares_log_patterns_and_expected_exits() {
     let lines = "log_patterns = ['^panic']\nexpected_exits = [{ status = 134 }]";
     let Some((found, run)) = test_crashing_store(lines, "at 3s pause n1") else { return };
@@ -188,6 +190,7 @@ fn test_set_store(defect: &str, tables: &str, arguments: &[&str]) -> Option<Comm
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn writes_that_the_survivors_of_a_crash_lack_are_lost_only_if_they_have_the_leader_s_log() {
     let leader = "[leader]\nrequest = 'GET /role'\nis = '/node = n2'\n";
     let with_log = format!("{leader}index = '/index'");
@@ -216,6 +219,7 @@ fn a_graceful_stop_does_not_excuse_a_segmentation_fault() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn exits_of_built_in_nodes_that_faults_cause_are_not_violations() {
     let Some(dir) = TestDir::with(&[Need::Sandbox, Need::Python]) else { return };
     // Disk faults end a node only when it writes, so they wait for a working cluster.
@@ -242,6 +246,7 @@ fn exits_of_built_in_nodes_that_faults_cause_are_not_violations() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_run_continues_without_a_node_that_rejects_corrupted_files() {
     let Some(dir) = TestDir::with(&[Need::Sandbox, Need::Python]) else { return };
     dir.write("store.py", STORE);
@@ -293,6 +298,7 @@ fn test_running_nodes(faults: &str, schedule: &str) -> Option<(TestDir, CommandO
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn fault_commands_that_do_nothing_have_no_effect() {
     let commands =
         ["cut", "heal", "kill", "start", "pause", "resume"].map(|it| format!("{it} = 'true'\n"));
@@ -321,6 +327,7 @@ fn a_partition_takes_effect_if_it_drops_packets() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_signal_reaches_the_run_in_the_sandbox_and_is_not_a_crash() {
     for (signal, code) in [("TERM", 143), ("INT", 130)] {
         let Some(dir) = TestDir::with(&[Need::Sandbox, Need::Python]) else { return };

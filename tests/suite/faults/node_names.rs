@@ -58,6 +58,7 @@ fn with_store() -> Option<TestDir> {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_run_and_its_stored_files_use_the_names() {
     let Some(dir) = with_store() else { return };
     let schedule = "at 0s cut db_1 | rest; at 0.5s pause everyone for 0.1s; \

@@ -36,6 +36,7 @@ fn effective_kills(dir: &TestDir) -> usize {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_stop_is_interrupted_before_each_call_and_only_a_real_crash_is_a_violation() {
     let Some(dir) = TestDir::with(&[Need::Sandbox, Need::Python]) else { return };
     let python = dir.python();

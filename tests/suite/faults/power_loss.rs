@@ -87,6 +87,7 @@ fn a_simulated_power_loss_that_misses_the_data_has_no_effect() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_power_loss_of_a_store_without_files_is_a_kill_with_a_warning() {
     let run = run(Disk::Simulated, "./state no-files", "", TWO_POWER_LOSSES);
     assert_outcome(run, 0, &["VALID", "warning the power loss of n1 was only a kill"], &[]);
@@ -134,6 +135,7 @@ fn another_fault_does_not_hide_that_a_power_loss_missed_the_data() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_power_loss_after_an_untraced_write_has_no_effect_and_names_the_remedy() {
     let settings = "[[admin.append]]\nrun = 'echo x >> {data}/store.conf'";
     let schedule = "at 100ms admin append on n1; at 1.5s power-loss n1 for 50ms";
@@ -142,6 +144,7 @@ fn a_power_loss_after_an_untraced_write_has_no_effect_and_names_the_remedy() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn allowed_asynchronous_io_works_with_crash_points_but_not_with_a_simulated_power_loss() {
     let arguments = "{data}/state io-at-once";
     let crash = "allow async-io; at 0s when n1 calls write on *.element then kill n1 for 50ms";
@@ -152,6 +155,7 @@ fn allowed_asynchronous_io_works_with_crash_points_but_not_with_a_simulated_powe
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_node_that_needs_asynchronous_io_to_start_gets_an_explanation() {
     for schedule in [TWO_POWER_LOSSES, "list crash-points; at 1s pause n1 for 50ms"] {
         let run = run(Disk::Simulated, "{data}/state io-at-start", "", schedule);

@@ -95,6 +95,7 @@ fn logs_go_to_standard_error_escaped_and_complete() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn lost_messages_are_not_logged_as_received() {
     let Some((_dir, run)) = run(&format!("{PARTITIONED} --log-net-recv"), 1) else { return };
     let received = logged(&run, "recv ");
@@ -112,6 +113,7 @@ fn a_failed_start_is_logged_and_recorded() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn the_report_shows_the_messages_of_a_violation_also_when_rebuilt() {
     let Some((dir, _)) = run(PARTITIONED, 1) else { return };
     assert_eq!(dir.rashomon(&["report", "runs/latest"]).code(), Some(1));
@@ -144,6 +146,7 @@ fn the_report_shows_the_messages_of_a_violation_also_when_rebuilt() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_large_message_log_gives_a_small_page_that_shows_a_late_counterexample() {
     let dir = TestDir::new();
     let run = RunDir::create(&dir.path().join("runs"), "large", std::time::UNIX_EPOCH).unwrap();

@@ -88,16 +88,19 @@ say(init["src"], {"type": "init_ok", "in_reply_to": init["body"]["msg_id"]})
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn echo_workload_catches_a_buggy_node() {
     assert_only_the_buggy_node_fails("echo", "", "back");
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn unique_ids_workload_catches_a_buggy_node() {
     assert_only_the_buggy_node_fails("unique-ids", "", "got it again");
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn broadcast_workload_catches_a_buggy_node() {
     assert_only_the_buggy_node_fails("broadcast", "", "is missing at");
 }
@@ -122,6 +125,7 @@ fn lin_kv_workload_catches_a_buggy_node() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn transaction_workloads_catch_a_buggy_node() {
     for workload in ["txn-list-append", "txn-rw-register"] {
         assert_only_the_buggy_node_fails(workload, "", "strict-serializable is violated");
@@ -189,6 +193,7 @@ fn kafka_workload_catches_each_planted_bug() {
 /// A node that fails to start is a setup error, whereas a node that breaks the protocol is a
 /// violation.
 #[test]
+#[ignore = "slow tier"]
 fn protocol_errors_are_explained() {
     let Some(dir) = with_default_node() else { return };
     let node = std::fs::read_to_string(dir.path().join("node.py")).expect("the file exists");
@@ -223,6 +228,7 @@ fn protocol_errors_are_explained() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_crash_is_one_finding_with_the_end_of_the_log() {
     let Some(dir) = with_default_node() else { return };
     let node = std::fs::read_to_string(dir.path().join("node.py")).expect("the file exists");
@@ -276,6 +282,7 @@ pub(crate) fn stored(dir: &TestDir, name: &str) -> String {
 
 /// The first read after the recovery wait is stale, and any later read would be correct.
 #[test]
+#[ignore = "slow tier"]
 fn the_final_read_is_made_once_after_the_wait() {
     let Some(dir) = bench_replying(
         r#"
@@ -316,6 +323,7 @@ def reply(body):
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_partition_starts_immediately_and_counts_without_traffic() {
     // The only message goes from a node to itself, so no message crosses a partition.
     let Some(dir) = bench_replying(
@@ -336,6 +344,7 @@ def reply(body):
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn nodes_get_their_names_and_arguments() {
     let Some(dir) = bench_replying(r#"def reply(body): return {"echo": body["echo"]}"#) else {
         return;
@@ -370,6 +379,7 @@ fn a_rate_of_zero_sends_no_operations() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_run_can_be_repeated() {
     let Some(dir) = with_default_node() else { return };
     let first =
@@ -424,6 +434,7 @@ fn a_kill_exposes_state_that_is_kept_in_memory() {
 
 /// Each case is a valid message at or beyond one of Rashomon's limits.
 #[test]
+#[ignore = "slow tier"]
 fn a_limit_of_rashomon_is_not_a_violation() {
     const NODE: &str = r#"
 import json, sys

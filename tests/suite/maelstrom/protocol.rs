@@ -84,6 +84,7 @@ def handle():
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn bodies_arrive_unchanged_with_an_id_and_after_init() {
     let node = r#"
 text = '{ "type":"x", "n": [1.50, 1e999, %d], "s":"\\u00e9\\"}", "deep":%s }' % (2**100 + 1, "[" * 200 + "]" * 200)
@@ -121,6 +122,7 @@ def init():
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn large_identifiers_are_compared_exactly() {
     run("unique-ids", 1, "def handle(): reply(id=2**100 + message['id'])", 0, "VALID");
     let same = "def handle(): reply(id=2**100 + 1)";
@@ -128,6 +130,7 @@ fn large_identifiers_are_compared_exactly() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_negative_committed_offset_is_not_polled() {
     let node = r#"
 logs = {}
@@ -162,12 +165,14 @@ fn an_init_response_without_a_newline_is_explained() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn an_init_response_without_in_reply_to_is_explained() {
     let node = "def init(): send(message['src'], type='init_ok')";
     run("echo", 1, node, 4, r#"it sent {"type":"init_ok"}; set in_reply_to"#);
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_crash_shows_the_panic_above_the_stack_trace() {
     for (function, code) in [("init", 4), ("handle", 1)] {
         let node =
@@ -177,6 +182,7 @@ fn a_crash_shows_the_panic_above_the_stack_trace() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn child_processes_of_a_node_exit_with_the_run() {
     let node = "subprocess.Popen([sys.executable, '-c', 'import time; time.sleep(100)', \
                 os.path.abspath(__file__)], stdin=subprocess.DEVNULL)";

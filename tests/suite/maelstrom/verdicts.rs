@@ -36,6 +36,7 @@ fn each_kind_of_operation_must_succeed() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_false_error_20_is_explained_as_stricter() {
     let Some(dir) = bench_replying(REGISTERS) else { return };
     assert_run(&dir, "--node-count 1 missing", 1, "does not check that a key is really missing");
@@ -72,6 +73,7 @@ def reply(body):
 "#;
 
 #[test]
+#[ignore = "slow tier"]
 fn a_pass_does_not_mention_stale_reads() {
     let Some(dir) = bench_replying(BROADCAST) else { return };
     let run = assert_run(&dir, "-w broadcast --node-count 2 none", 0, "no-values-from-nowhere\n");
@@ -87,6 +89,7 @@ fn the_first_message_is_zero() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn verdicts_and_histories_use_the_names_of_the_nodes() {
     let Some(dir) = bench_replying(BROADCAST) else { return };
     for (nodes, first, absent) in
@@ -116,6 +119,7 @@ def reply(body):
 "#;
 
 #[test]
+#[ignore = "slow tier"]
 fn transactions_are_explained_where_the_check_is_stricter() {
     let Some(dir) = bench_replying(TRANSACTIONS) else { return };
     let words = |rest| format!("-w txn-rw-register --node-count 1 --max-txn-length 20 {rest}");
@@ -127,6 +131,7 @@ fn transactions_are_explained_where_the_check_is_stricter() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn every_listed_model_is_checked_also_by_later_commands() {
     let Some(dir) = bench_replying(TRANSACTIONS) else { return };
     let words = "-w txn-rw-register --node-count 1 --key-count 1 --time-limit 2 forgets --consistency-models";
@@ -146,6 +151,7 @@ fn every_listed_model_is_checked_also_by_later_commands() {
 /// `maelstrom test` uses Adya's definition of read committed, which lets a transaction read an
 /// older version after a newer one. The read committed level of `rashomon check` forbids this.
 #[test]
+#[ignore = "slow tier"]
 fn read_committed_allows_non_monotonic_reads() {
     let node = r#"
 versions = {}
@@ -168,6 +174,7 @@ def reply(body):
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn arguments_arrive_whole_and_relative_paths_work() {
     let node = r#"
 if sys.argv[1] == "--config=node.conf": open("node.conf")

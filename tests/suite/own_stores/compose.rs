@@ -69,6 +69,7 @@ pub(super) fn run(dir: &TestDir, words: &str, more: &[&str]) -> CommandOutput {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn services_start_share_files_and_stop_as_in_docker() {
     let Some(dir) = with_image(&[]) else { return };
     dir.write("compose.yaml", COMPOSE);
@@ -88,6 +89,7 @@ fn services_start_share_files_and_stop_as_in_docker() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn every_command_prints_the_default_targets() {
     let Some(dir) = with_image(&[]) else { return };
     // The services exit at once, which ends each command.
@@ -124,6 +126,7 @@ fn assert_no_node_number(text: &str) {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_plan_hits_the_same_service_or_is_refused() {
     let Some(dir) = with_image(&[]) else { return };
     dir.write("compose.yaml", ["services:\n", DB, CACHE].concat());
@@ -171,6 +174,7 @@ fn searches_print_the_names_of_services() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_failed_assertion_names_its_setup_service() {
     let Some(dir) = with_image(&[]) else { return };
     let assertion = r#"{"antithesis_assert":{"assert_type":"always","message":"m","id":"m","hit":true,"condition":false}}"#;
@@ -200,6 +204,7 @@ fn a_shard_stores_the_plan_that_releases_store() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn an_unknown_setting_gets_a_warning() {
     let Some(dir) = with_image(&[]) else { return };
     dir.write("compose.yaml", "services: {db: {image: ./image, user: root, command: 'sleep ${MODE}', healthcheck: {test: [CMD, ls]}}}");

@@ -74,6 +74,7 @@ fn assert_confined(store: &str, workload: &str, config: &str, included: &str) {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn etcd_cannot_write_outside_the_run() {
     let config = "data-dir: @/data\nwal-dir: @/redo\nlog-outputs: [@/log/server.log]\n\
         client-transport-security:\n  cert-file: @/a\n\n# The key\n  key-file: @/b\n";
@@ -199,6 +200,7 @@ fn a_confined_node_cannot_change_a_file_by_any_path() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn private_files_belong_to_one_node_and_survive_its_restart() {
     let Some(dir) = TestDir::with(&[Need::Sandbox, Need::Python]) else { return };
     let canary = Canary::new();

@@ -94,6 +94,7 @@ fn check(role: &str, habit: &str, schedule: &str, code: i32, text: &str) {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn the_command_runs_after_recovery_until_it_makes_contact() {
     check("slow", "check", KILL, 1, "after recovery");
 }
@@ -104,6 +105,7 @@ fn a_handshake_is_no_contact() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_later_fault_does_not_hide_a_node_that_stays_silent() {
     let schedule = "at 0s kill n1; at 100ms pause n2 for 100ms";
     check("mute", "ask-both", schedule, 3, "no command passed and reached n1");
@@ -111,6 +113,7 @@ fn a_later_fault_does_not_hide_a_node_that_stays_silent() {
 
 #[test]
 #[cfg(target_arch = "x86_64")]
+#[ignore = "slow tier"]
 fn a_crash_point_of_an_unused_node_tests_nothing() {
     let schedule = "at 0s when n2 calls write on log then kill n2";
     check("writer", "ask", schedule, 3, "the faults hit only n2");
@@ -187,6 +190,7 @@ except OSError:
 "#;
 
 #[test]
+#[ignore = "slow tier"]
 fn published_ports_lead_to_their_services_and_refuse_while_those_are_down() {
     let Some(dir) = with_image(&[Need::Python, Need::Program("cc")]) else { return };
     let python = dir.python();

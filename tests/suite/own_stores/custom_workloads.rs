@@ -124,6 +124,7 @@ const PAUSES: [&str; 4] =
     ["--time-limit", "4s", "--schedule", "every 1s from 0.3s until 3.5s pause n2, n3 for 0.7s"];
 
 #[test]
+#[ignore = "slow tier"]
 fn compare_runs_the_store_files_own_workload() {
     let Some(dir) = lock_example() else { return };
     let run = dir.rashomon(&["compare", "store.toml", "--nemesis", "none", "--time-limit", "2s"]);
@@ -212,6 +213,7 @@ fn without_fencing_the_report_shows_the_violation_with_the_logs() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_broken_workload_program_is_an_error_with_its_standard_error() {
     let Some(dir) = lock_example() else { return };
     let workload = fs::read_to_string(dir.path().join("workload.py")).unwrap();
@@ -230,6 +232,7 @@ fn a_broken_workload_program_is_an_error_with_its_standard_error() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_client_that_misnames_its_result_is_an_error() {
     let Some(dir) = lock_example() else { return };
     dir.write("client.sh", r#"while read line; do echo '{"type":"ok","result":1}'; done"#);

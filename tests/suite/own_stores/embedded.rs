@@ -114,6 +114,7 @@ async fn partitions_and_pauses_cause_timeouts_and_a_crash_loses_memory() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_thread_that_serves_during_a_pause_does_not_oblige_the_other_nodes() {
     let schedule = "at 0.5s pause n1 for 1s; at 2s cut n1 | rest";
     let results = run::<Counters<true>>(schedule).await;
@@ -204,6 +205,7 @@ async fn no_task_runs_from_the_moment_of_a_pause_until_its_end() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_task_that_never_yields_keeps_a_pause_from_counting_but_not_from_returning() {
     let dir = TestDir::new();
     let mut cluster = start::<Stuck>(&dir).await;

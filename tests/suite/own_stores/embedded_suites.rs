@@ -63,6 +63,7 @@ fn a_suite_sees_its_whole_project_and_changes_only_a_copy() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn the_working_directory_is_the_data_directory() {
     // Renaming and linking need one mount, and a project may have a `.tmp` of its own. Without
     // `sync`, the power loss may leave no file to reopen.
@@ -83,6 +84,7 @@ fn the_working_directory_is_the_data_directory() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_templates_data_directory_holds_only_its_own_files() {
     let first = r#"set -ex; [ -z "$(ls -A "$RASHOMON_DATA")" ]; chmod 700 .; echo row >db"#;
     let check = |dir: &TestDir, options: &str| {
@@ -110,6 +112,7 @@ fn a_templates_data_directory_holds_only_its_own_files() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn the_data_placeholder_names_the_commands_data_directory() {
     let script = r#"echo row >>"$DB" && [ "$DB" = "$RASHOMON_DATA/db" ]"#;
     for (name, commands) in [("test.sh", "-- ./test.sh"), ("t/serial_driver_a", "--commands t")] {
@@ -122,6 +125,7 @@ fn the_data_placeholder_names_the_commands_data_directory() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_command_in_the_root_directory_finds_the_paths_that_it_mentions() {
     let Some(dir) = TestDir::with(&[Need::Sandbox]) else { return };
     let options = format!("{SHORT} {KILL} -- 'bin/sh -c true && echo row >>$RASHOMON_DATA/db'");
@@ -132,6 +136,7 @@ fn a_command_in_the_root_directory_finds_the_paths_that_it_mentions() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_crash_point_may_name_a_file_that_looks_like_a_tools() {
     let Some(dir) = TestDir::with(&[Need::Sandbox]) else { return };
     write_script(&dir, "test.sh", "echo row >>my.db; echo row >>coverage.db");
@@ -150,6 +155,7 @@ fn nemesis_all_says_how_to_get_disk_faults() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn valid_needs_data_that_is_used_again_after_the_restart() {
     let caches = "mkdir -p .pytest_cache target/debug; echo text >>test.log; \
                   for file in .pytest_cache/ids target/debug/a .coverage report.json; do echo $$ >>$file; cat $file; done";
@@ -191,6 +197,7 @@ fn damage_aims_at_the_suites_data() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn random_disk_faults_discard_what_a_suite_has_not_synced() {
     let Some(dir) = TestDir::with(&[Need::Sandbox]) else { return };
     write_script(&dir, "test.sh", APPEND);

@@ -121,6 +121,7 @@ fn assert_verdict(results: &Json, verdict: &str, part: &str) {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_store_passes_with_its_own_clocks_and_fails_with_stronger_ones() {
     simulated::<LAMPORT, 0>().clocks(Clocks::Hybrid).run();
     simulated::<LAMPORT, 0>().options(&format!("--expect '{EVENTUAL} by hybrid clocks'")).run();
@@ -132,6 +133,7 @@ fn a_store_passes_with_its_own_clocks_and_fails_with_stronger_ones() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn without_stated_clocks_only_a_violation_that_needs_perfect_ones_is_undecided() {
     assert_fails(simulated::<LAMPORT, 0>(), "UNKNOWN", &["`clocks = \"hybrid\"`", "pass --clocks"]);
     let dropped = failure_of(simulated::<DROPS, 0>().options("--workload set"));
@@ -147,6 +149,7 @@ fn a_session_ends_when_its_client_leaves_a_node_that_is_down() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_known_issue_waives_a_violation_that_needs_perfect_clocks() {
     let dir = TestDir::new();
     let with_known = |symptom: &str| {
@@ -161,6 +164,7 @@ fn a_known_issue_waives_a_violation_that_needs_perfect_clocks() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_late_write_is_not_lost() {
     for workload in ["register", "delete", "set"] {
         let options = format!("--workload {workload} --clocks perfect");
@@ -211,6 +215,7 @@ fn assert_exits(run: &CommandOutput, code: i32, part: &str) {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn the_loro_example_passes_partitions_and_loses_writes_when_killed() {
     let Some(dir) = loro(|file| file) else { return };
     let test = ["test", "--store", "store.toml", "--time-limit", "3s", "--workload", "delete"];
@@ -223,6 +228,7 @@ fn the_loro_example_passes_partitions_and_loses_writes_when_killed() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_live_comparison_probes_each_node_outside_its_history_and_uses_the_name_of_a_store_file() {
     let Some(dir) = loro(|file| file) else { return };
     // The workload's clients roam, but those of the probe must not.
@@ -241,6 +247,7 @@ fn a_live_comparison_probes_each_node_outside_its_history_and_uses_the_name_of_a
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_run_records_that_its_store_file_states_no_clocks() {
     let Some(dir) = loro(|file| file.replace("clocks = \"hybrid\"", "")) else { return };
     // The first node counts a hundred further changes for each write. While it is cut off, its clock
@@ -323,6 +330,7 @@ fn the_setting_states_the_clocks_of_a_compose_file_unless_that_uses_it_as_a_vari
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn every_simulating_command_keeps_the_clocks_that_it_is_given() {
     let dir = TestDir::new();
     let store = [

@@ -195,6 +195,7 @@ fn passed<E: Embedded>(test: Test<E>) -> (String, String) {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_stuck_replica_is_found_and_named_with_a_claim_or_a_precedent() {
     let parts = [AFTER_RECOVERY, "served without n", "n3 is probably stuck"];
     violation(once::<Replica<STUCK_AFTER_RESTART, false>>(7, EACH_NODE), &parts);
@@ -210,6 +211,7 @@ fn a_stuck_replica_is_found_and_named_with_a_claim_or_a_precedent() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_stalled_majority_is_waived_by_its_own_symptom() {
     let dir = TestDir::new();
     let stalled = || once::<Replica<STUCK_AFTER_RESTART, true>>(2, "at 1s kill n3 for 0.5s");
@@ -233,6 +235,7 @@ fn without_a_claim_or_a_precedent_nobody_is_accused_and_the_run_says_so() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn every_node_of_a_correct_store_is_needed_outside_the_history() {
     for (nodes, fault) in
         [(3, "cut n1 | rest"), (4, "pause n1"), (5, "kill n1"), (7, "hold n1 | rest")]
@@ -248,6 +251,7 @@ fn every_node_of_a_correct_store_is_needed_outside_the_history() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn stores_that_need_particular_nodes_are_never_accused() {
     let schedule = format!("{EACH_NODE}; at 7s cut n1 | rest for 12s");
     let (results, _) = passed(once::<Replica<WRITES_TO_ALL, false>>(20, &schedule));
@@ -260,6 +264,7 @@ fn stores_that_need_particular_nodes_are_never_accused() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_majority_must_serve_during_a_fault_only_if_it_is_healthy() {
     for (faults, is_judged) in [
         ("cut n1 | rest", true),
@@ -281,6 +286,7 @@ fn a_majority_must_serve_during_a_fault_only_if_it_is_healthy() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_precedent_needs_the_same_nodes_and_a_cut_is_none_for_a_kill() {
     for (first, second, is_judged) in [
         ("cut n1 | rest", "cut n1 | rest", true),
@@ -296,6 +302,7 @@ fn a_precedent_needs_the_same_nodes_and_a_cut_is_none_for_a_kill() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_node_may_rejoin_before_the_next_is_taken_away() {
     let (results, _) = passed(once::<Replica<DYNAMIC_QUORUM, false>>(7, EACH_NODE));
     assert_eq!(results.matches("without n").count(), 2, "{results}");
@@ -304,6 +311,7 @@ fn a_node_may_rejoin_before_the_next_is_taken_away() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_store_that_rejects_only_the_rule_s_own_writes_is_not_accused() {
     let (results, _) = passed(once::<Replica<SMALL_VALUES, true>>(7, EACH_NODE));
     assert_eq!(results.matches("without n").count(), 2, "{results}");
@@ -316,6 +324,7 @@ fn a_store_that_rejects_only_the_rule_s_own_writes_is_not_accused() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn the_walk_holds_a_fault_until_the_deadline() {
     let test = campaign::<Replica<WRITES_TO_ALL, true>>(20).options("--once");
     let message = violation(test, &[CLAIM]);
@@ -323,6 +332,7 @@ fn the_walk_holds_a_fault_until_the_deadline() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn locked_keys_are_no_stuck_cluster() {
     let schedule = "at 1s cut n1 | rest for 3s; at 5s cut n2 | rest for 12s";
     let (results, _) = passed(once::<Replica<LOCKS_KEYS, true>>(18, schedule));
@@ -331,6 +341,7 @@ fn locked_keys_are_no_stuck_cluster() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn the_deadline_follows_the_election_time_and_the_recovery_timeout() {
     let schedule = "at 1s cut n1 | rest for 14s";
     violation(once::<Replica<SLOW, true>>(16, schedule), &["no write for 9."]);

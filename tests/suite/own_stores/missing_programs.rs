@@ -34,6 +34,7 @@ const AS_ROOT: &str = "-m";
 
 #[test]
 #[cfg(target_arch = "x86_64")]
+#[ignore = "slow tier"]
 fn a_store_file_gets_its_faults_from_util_linux_and_iproute2_alone() {
     let Some(dir) = TestDir::with(&[Need::Sandbox, Need::Python, Need::Root]) else { return };
     let dir = with_guide_files(dir);
@@ -54,6 +55,7 @@ fn a_store_file_gets_its_faults_from_util_linux_and_iproute2_alone() {
 
 #[test]
 #[cfg(feature = "databases")]
+#[ignore = "slow tier"]
 fn every_command_names_all_missing_programs_before_it_starts() {
     let Some(dir) = TestDir::with(&[Need::Sandbox]) else { return };
     dir.write("compose.yaml", "services: {db: {image: ./db.tar}}");

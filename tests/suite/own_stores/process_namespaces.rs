@@ -142,6 +142,7 @@ fn a_service_sees_only_its_own_processes() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_crash_of_process_1_is_reported_with_its_signal() {
     let Some(project) = Project::new() else { return };
     let crashes = [
@@ -165,6 +166,7 @@ fn a_crash_of_process_1_is_reported_with_its_signal() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_command_inside_a_service_joins_its_namespace_and_ends_with_it() {
     let Some(project) = Project::new() else { return };
     project.write_command("parallel_driver_wait", "exec sleep 1000");
@@ -188,6 +190,7 @@ fn a_command_inside_a_service_joins_its_namespace_and_ends_with_it() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn services_share_a_namespace_if_the_kernel_refuses_new_ones() {
     let Some(project) = Project::new() else { return };
     let services = "\n  db: {image: ./image, command: [sh, -c, 'echo $$$$; exec sleep 1000']}";
@@ -201,6 +204,7 @@ fn services_share_a_namespace_if_the_kernel_refuses_new_ones() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_run_without_a_seccomp_listener_has_a_note_and_still_skips_changes_of_user() {
     let Some(project) = Project::new() else { return };
     project.0.write("listen.c", TAKE_LISTENER);
@@ -216,6 +220,7 @@ fn a_run_without_a_seccomp_listener_has_a_note_and_still_skips_changes_of_user()
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn an_entry_point_that_cannot_leave_root_is_started_as_its_user_or_reported() {
     let Some(project) = Project::new() else { return };
     let options = ["--time-limit", "1s", "--schedule", RESTART];

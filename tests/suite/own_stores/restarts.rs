@@ -37,6 +37,7 @@ fn assert_outcome(run: &CommandOutput, code: i32, expected: &[&str]) {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_service_may_exit_at_the_start_and_while_its_dependency_is_down() {
     // It always fails once, and its health check never passes.
     let worker = "    restart: always
@@ -54,6 +55,7 @@ fn a_service_may_exit_at_the_start_and_while_its_dependency_is_down() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_service_must_pass_its_health_check_again_after_the_faults() {
     // Only its first process takes the lock, so the check fails however slowly the second starts.
     let service = r#"    command: [sh, -c, "[ -e /shared/ran ] && exec sleep 1000; : >/shared/ran; exec flock /shared/lock sleep 1000"]
@@ -65,6 +67,7 @@ fn a_service_must_pass_its_health_check_again_after_the_faults() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_policy_does_not_hide_a_replica_that_fails_to_recover_while_its_peer_is_down() {
     let Some(dir) = with_image(&[]) else { return };
     // Its second start fails, and its third succeeds.
@@ -96,6 +99,7 @@ fn a_service_that_restarts_for_ever_fails_the_start() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_campaign_retries_a_failed_start_without_the_files_of_the_first_attempt() {
     let Some(dir) = TestDir::with(&[Need::Sandbox]) else { return };
     dir.write("node.sh", "echo runs with files: $(ls /run/rashomon | wc -l); exit 7");

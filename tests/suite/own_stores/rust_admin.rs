@@ -187,11 +187,13 @@ fn every_action_reaches_its_node_in_virtual_time() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn every_action_reaches_its_node_in_real_time() {
     assert_every_action_arrives::<IN_REAL_TIME>(|test| test);
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_late_call_cannot_undo_a_later_change() {
     with_steps::<Baton<ADDS_SLOWLY>>(9, &["add", "wait 100ms", "retire n4"]).simulated().run();
     let added = events(ADDS_SLOWLY);
@@ -206,6 +208,7 @@ fn a_late_call_cannot_undo_a_later_change() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_removal_in_doubt_counts_against_the_three_members() {
     let steps = ["add", WAIT, "remove n4", WAIT, "remove n3", WAIT];
     with_steps::<Baton<LOSES_RESULTS>>(15, &steps).simulated().run();
@@ -215,11 +218,13 @@ fn a_removal_in_doubt_counts_against_the_three_members() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn clients_reach_a_leader_whose_add_never_succeeded() {
     with_steps::<Baton<JOINS_UNNOTICED>>(3, &["kill n3", "restart", "add"]).simulated().run();
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn an_error_of_an_action_is_no_violation_but_a_panic_is() {
     let steps = ["kill n3", "restart", "add", "transfer to n2", "admin compact on n1"];
     let dir = TestDir::new();
@@ -232,6 +237,7 @@ fn an_error_of_an_action_is_no_violation_but_a_panic_is() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn every_pair_of_an_action_and_a_fault_gives_the_true_verdict() {
     let actions = ["add", "remove n2", "retire n2", "admin compact on n2"];
     // This store sends no messages between transfers, so a fault of a link would have no effect.
@@ -247,6 +253,7 @@ fn every_pair_of_an_action_and_a_fault_gives_the_true_verdict() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_majority_must_serve_after_a_transfer_to_a_node_that_is_away() {
     let steps = [
         "cut n3 | rest",
@@ -293,6 +300,7 @@ impl<const ACTIONS: usize> Embedded for Primary<ACTIONS> {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn the_default_walk_finds_a_faulty_action_and_minimises_to_it() {
     let test = Test::<Primary<0>>::new().simulated().time_limit(Duration::from_secs(8));
     let dir = TestDir::new();
@@ -415,6 +423,7 @@ impl<const USES_TOKENS: bool> Embedded for Lagging<USES_TOKENS> {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_token_travels_with_its_session() {
     fn roaming<const USES_TOKENS: bool>() -> Test<Lagging<USES_TOKENS>> {
         let test = with_steps(4, &["slow n1 -> n2, n3 by 300ms"]).simulated();

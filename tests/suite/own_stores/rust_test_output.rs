@@ -188,6 +188,7 @@ fn time_and_node(line: &str) -> (u64, &str) {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_failure_shows_the_lines_of_one_run_beside_any_subscriber() {
     for subscriber in ["none", "global", "scoped"] {
         let dir = TestDir::new();
@@ -209,6 +210,7 @@ fn a_failure_shows_the_lines_of_one_run_beside_any_subscriber() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn the_command_runs_the_failure_once_and_prints_its_whole_log() {
     let dir = TestDir::new();
     let first = run(&dir, "logs", CUT, &[]);
@@ -225,6 +227,7 @@ fn the_command_runs_the_failure_once_and_prints_its_whole_log() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_line_has_the_time_of_the_history_in_real_and_virtual_time() {
     for (subject, tolerance_ns) in [("logs", 0), ("logs_in_real_time", 1_000_000)] {
         let dir = TestDir::new();
@@ -253,6 +256,7 @@ fn a_line_has_the_time_of_the_history_in_real_and_virtual_time() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn rust_log_selects_the_events() {
     for (value, has_start, has_detail, is_ignored) in [
         ("", true, false, false),
@@ -273,6 +277,7 @@ fn rust_log_selects_the_events() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn messages_are_logged_on_request_with_the_place_that_sent_them() {
     let source = include_str!("rust_test_output.rs");
     let line_of = |code: &str| source.lines().position(|line| line.contains(code)).unwrap() + 1;
@@ -301,6 +306,7 @@ fn messages_are_logged_on_request_with_the_place_that_sent_them() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn only_a_late_redirect_of_an_update_is_logged_by_default() {
     let results = |level: &str| {
         let dir = TestDir::new();
@@ -315,6 +321,7 @@ fn only_a_late_redirect_of_an_update_is_logged_by_default() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn panics_go_into_the_log_and_not_to_the_output() {
     let dir = TestDir::new();
     let output = run(&dir, "panics", CUT, &[("RUST_BACKTRACE", "1")]);
@@ -329,6 +336,7 @@ fn panics_go_into_the_log_and_not_to_the_output() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_seed_that_passes_formats_no_routine_events() {
     for (options, is_free) in [("", true), ("--keep-valid", false)] {
         let variables = [("RUST_LOG", "trace"), ("RUST_TEST_NOCAPTURE", "1")];
@@ -355,6 +363,7 @@ fn a_log_ends_at_its_size_limit() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_campaign_that_tested_little_says_so_although_cargo_hides_its_output() {
     let output = run(&TestDir::new(), "keeps_its_leader", KILL, &[]);
     assert!(output.contains("1 passed") && !output.contains("printed by"), "{output}");

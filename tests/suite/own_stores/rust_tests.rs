@@ -250,6 +250,7 @@ fn histories(directory: &Path) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_correct_store_passes_in_virtual_time() {
     simulated::<CORRECT>().seeds(1..=10).run();
     simulated::<CORRECT>()
@@ -302,6 +303,7 @@ fn covering_array() -> Vec<String> {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_correct_store_passes_with_every_pair_of_options_in_virtual_time() {
     for options in covering_array() {
         println!("{options}");
@@ -323,6 +325,7 @@ fn every_pair_of_options_gives_the_true_verdict_in_real_and_virtual_time() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_seed_gives_the_same_history_every_time_and_another_seed_does_not() {
     let run = |options: &str| {
         let dir = TestDir::new();
@@ -340,6 +343,7 @@ fn a_seed_gives_the_same_history_every_time_and_another_seed_does_not() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn each_direction_of_a_link_has_its_own_faults() {
     for (fault, is_served) in
         [("cut n1 -> rest", false), ("cut rest -> n1", false), ("cut n1 -> n2", true)]
@@ -362,6 +366,7 @@ fn each_direction_of_a_link_has_its_own_faults() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_violation_in_virtual_time_is_explained_repeated_and_minimised() {
     let dir = TestDir::new();
     let message = failure_in(simulated::<FORGETS>().seeds(1..=50), dir.path());
@@ -395,6 +400,7 @@ fn a_panic_that_a_late_thread_causes_is_no_violation() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn typed_settings_and_options_override_each_other_in_order() {
     let plan_of = |test: Test<Register<CORRECT>>| {
         let dir = TestDir::new();
@@ -433,6 +439,7 @@ fn a_store_that_forgets_passes_without_kills() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn the_printed_command_repeats_the_violation() {
     let dir = TestDir::new();
     let name = "own_stores::rust_tests::a_store_that_forgets_passes_without_kills";
@@ -478,6 +485,7 @@ fn a_busy_machine_minimises_as_far_as_an_idle_one() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_valid_test_keeps_its_runs_on_request() {
     let dir = TestDir::new();
     let name = "own_stores::rust_tests::a_store_that_forgets_passes_without_kills";
@@ -495,6 +503,7 @@ fn a_valid_test_keeps_its_runs_on_request() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_long_command_is_not_replaced_by_one_for_the_binary() {
     let dir = TestDir::new();
     let name = "own_stores::rust_tests::a_store_that_forgets_passes_without_kills";
@@ -510,6 +519,7 @@ fn a_long_command_is_not_replaced_by_one_for_the_binary() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_violation_that_is_not_deterministic_stands_with_its_rate() {
     let test =
         simulated::<READS_LOCALLY_AT_RANDOM>().options("--schedule 'at 0s cut n1 | rest for 4s'");
@@ -524,6 +534,7 @@ fn a_violation_in_real_time_has_its_counterexample_and_command() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_panic_in_a_spawned_task_is_a_crash() {
     let parts = ["panicked at tests/suite/own_stores/rust_tests.rs", "torn log"];
     assert_fails(simulated::<PANICS_AFTER_RESTART>().options(KILLS), "VIOLATION", &parts);
@@ -532,6 +543,7 @@ fn a_panic_in_a_spawned_task_is_a_crash() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_failed_restart_and_a_panic_in_a_message_are_crashes() {
     assert_fails(
         simulated::<CANNOT_RESTART>().options(KILLS),
@@ -542,6 +554,7 @@ fn a_failed_restart_and_a_panic_in_a_message_are_crashes() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn messages_keep_their_order_through_delays_and_pauses() {
     let options = "--seed 1 --rate 50 --time-limit 3s --schedule 'at 200ms slow rest -> n1 by 50ms for 500ms; \
                    at 1s hold rest -> n1 for 500ms; at 2s pause n1 for 500ms'";
@@ -550,6 +563,7 @@ fn messages_keep_their_order_through_delays_and_pauses() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn overlapping_pauses_have_their_own_lengths_on_the_clocks_of_their_nodes() {
     let schedule = "--schedule 'at 1s pause n1 for 2s; at 1500ms pause n2 for 300ms'";
     simulated::<MEASURES_PAUSES>().options(schedule).run();
@@ -557,6 +571,7 @@ fn overlapping_pauses_have_their_own_lengths_on_the_clocks_of_their_nodes() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_failure_to_recover_counts_only_if_real_time_confirms_it() {
     let options = format!("{KILLS} --recovery-timeout 4s");
     assert_fails(
@@ -575,6 +590,7 @@ fn a_failure_to_recover_counts_only_if_real_time_confirms_it() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_store_that_cannot_be_simulated_gets_an_error() {
     assert_fails(simulated::<OPENS_SOCKET>(), "UNKNOWN", &["n1 opens a real socket"]);
     assert_fails(simulated::<WAITS_FOR_THREAD>(), "UNKNOWN", &["waits for a thread"]);
@@ -603,6 +619,7 @@ fn an_unknown_verdict_and_bad_options_do_not_pass() {
 }
 
 #[tokio::test]
+#[ignore = "slow tier"]
 async fn a_plan_fits_the_functions_of_the_store() -> Result<(), StartError> {
     let system = InProcess::<Register<CORRECT>>::default();
     let mut plan = Plan::new(system.profile(3)?, 3, 1, Duration::from_secs(2));
@@ -671,6 +688,7 @@ impl<const SHARED: bool> Embedded for Chatter<SHARED> {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_cut_that_traffic_bypasses_does_not_count() {
     let options = "--seed 1 --rate 50 --time-limit 3s --schedule 'at 1s cut n1 | rest for 1s'";
     Test::<Chatter<false>>::new().options(options).run();

@@ -150,18 +150,21 @@ fn simulated<const KIND: u8>(options: &str) -> Test<Primary<KIND>> {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_kill_lands_between_two_file_operations() {
     assert_fails(simulated::<TRUNCATES>(KILLS).seeds(1..=10), "VIOLATION", &["kill"]);
     simulated::<RENAMES>(KILLS).seeds(1..=3).run();
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn blocking_work_and_tasks_may_wait_for_each_other() {
     simulated::<WAITS_WITHOUT_AWAIT>(ONE_KILL).run();
     simulated::<STREAMS_FROM_BLOCKING_WORK>(ONE_KILL).run();
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn tasks_that_never_wait_do_not_stop_the_clock() {
     let dir = TestDir::new();
     simulated::<SPINS>(&format!("{ONE_KILL} --out '{}'", dir.path().display())).run();
@@ -172,6 +175,7 @@ fn tasks_that_never_wait_do_not_stop_the_clock() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_node_that_hangs_when_it_restarts_is_a_violation() {
     // Confirming this in real time would take a minute.
     let test = simulated::<HANGS_AT_RESTART>(ONE_KILL).options("--once");
@@ -179,12 +183,14 @@ fn a_node_that_hangs_when_it_restarts_is_a_violation() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn calls_overtake_each_other() {
     let slow = "--rate 50 --schedule 'at 500ms slow n2 -> n1 by 100ms for 500ms'";
     assert_fails(simulated::<TRUSTS_ORDER_OF_CALLS>(slow), "VIOLATION", &["overtaken"]);
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn an_entry_waives_only_its_own_crash_which_is_then_not_repeated() {
     for waived in 0..3 {
         FAILURE.store(waived, Relaxed);

@@ -164,6 +164,7 @@ fn probe(store: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_script_is_found_wherever_it_is_named_and_whatever_became_of_it() {
     let workload = "start = 'true'\nclient = 'true'\noperations.read = {}\n[workloads.w]";
     let places = [

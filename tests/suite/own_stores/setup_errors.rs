@@ -22,6 +22,7 @@ fn test(dir: &TestDir, client: &str, workload: &str) -> CommandOutput {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_client_that_lacks_the_operations_of_the_workload_is_a_setup_error() {
     let client = r#"
 import sys
@@ -54,6 +55,7 @@ fn data_left_by_the_smoke_test_causes_no_false_violation() {
 
 #[cfg(target_os = "linux")]
 #[test]
+#[ignore = "slow tier"]
 fn forbidden_user_namespaces_are_an_infrastructure_error_with_a_hint() {
     let Some(dir) = TestDir::with(&[Need::Sandbox]) else { return };
     // Host names need mounts, so this store cannot run on loopback addresses instead.
@@ -108,6 +110,7 @@ fn a_hunt_skips_the_workloads_that_the_client_does_not_implement() {
 
 #[cfg(target_os = "linux")]
 #[test]
+#[ignore = "slow tier"]
 fn the_smoke_test_quotes_a_follower_that_rejects_with_a_success() {
     let server = r#"
 import http.server, json, socketserver, sys

@@ -214,6 +214,7 @@ fn a_client_that_crashes_hangs_or_prints_garbage_does_not_change_the_verdict() {
 
 /// A mistake in the store file is reported before the run, and not as a violation.
 #[test]
+#[ignore = "slow tier"]
 fn store_file_errors_include_a_remedy() {
     let Some(dir) = TestDir::with(&[Need::Python]).map(with_guide_files) else { return };
     let python = dir.python();
@@ -287,6 +288,7 @@ fn the_guide_shows_the_files_that_init_writes() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn the_client_can_be_given_on_the_command_line_instead() {
     let Some(dir) = TestDir::with(&[Need::Python]).map(with_guide_files) else { return };
     let python = dir.python();

@@ -44,6 +44,7 @@ pub(super) fn read(dir: &TestDir, name: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn every_event_gives_the_same_verdict_from_every_source_and_from_the_history() {
     let say = |fields: &str| format!("say '\"message\":\"m\",{fields}'");
     let events = [
@@ -79,6 +80,7 @@ fn every_event_gives_the_same_verdict_from_every_source_and_from_the_history() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_command_that_cannot_pass_without_faults_is_no_violation_and_leaves_no_process() {
     let with_child = r#"sh -c 'sleep 1000; : "$0"' "$PWD" &"#;
     let long_line = r#"head -c 2000000 /dev/zero | tr '\0' x >"$ANTITHESIS_OUTPUT_DIR/sdk.jsonl""#;
@@ -134,6 +136,7 @@ fn text_from_a_command_stays_text() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_quiet_period_heals_the_faults_and_injects_no_more() {
     let dir = TestDir::new();
     write_script(&dir, "t/singleton_driver_ask", "$ANTITHESIS_STOP_FAULTS 100");
@@ -169,6 +172,7 @@ fn the_operations_of_commands_are_checked_against_the_model() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_built_in_workload_collects_the_assertions_of_nodes() {
     let Some(dir) = TestDir::with(&[Need::Sandbox, Need::Python]).map(with_guide_files) else {
         return;
@@ -183,6 +187,7 @@ fn a_built_in_workload_collects_the_assertions_of_nodes() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_failure_can_be_repeated_counted_and_listed_as_known() {
     let Some(dir) = TestDir::with(&[Need::Sandbox]) else { return };
     // A kill leaves the lock behind. The pause lets the workload end without one.
@@ -221,6 +226,7 @@ fn a_failure_that_a_fault_excuses_is_listed_and_is_no_evidence() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_fault_right_after_a_restart_hits_the_node_and_every_command() {
     let Some(dir) = TestDir::with(&[Need::Sandbox]) else { return };
     write_script(&dir, "t/first_create", "echo row >file");
@@ -243,6 +249,7 @@ fn with_sqlite_bank() -> Option<TestDir> {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn the_bank_on_sqlite_survives_power_loss_only_if_it_syncs() {
     let Some(dir) = with_sqlite_bank() else { return };
     let steps = ["then wait for 2 writes within 2s; then power-loss n1 for 50ms"; 4].join("; ");
@@ -285,6 +292,7 @@ fn a_hunt_finds_the_banks_loss_and_its_command_reproduces_it() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_file_that_resembles_a_command_is_named_under_every_verdict() {
     let dir = TestDir::new();
     let line = "test --store raft --nodes 1 --nemesis none --time-limit 1s --commands t";
@@ -301,6 +309,7 @@ fn a_file_that_resembles_a_command_is_named_under_every_verdict() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_bad_request_is_refused_with_its_remedy() {
     let dir = TestDir::new();
     write_script(&dir, "v1/t/parallel_driver_a", "true");

@@ -67,6 +67,7 @@ fn each_failing_test_is_one_finding_even_if_a_script_hides_its_exit_status() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_suite_that_shows_nothing_is_not_valid() {
     let skips = r#""<testcase name='db'><skipped/></testcase>""#;
     let skips_later = format!(
@@ -90,6 +91,7 @@ fn a_suite_that_shows_nothing_is_not_valid() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn the_suggested_declaration_excuses_an_outage_and_is_kept_in_the_plan() {
     let dir = suite(r#"[ "$answer" ] || { echo "connect: Connection refused"; exit 1; }"#);
     let first = expect(&dir, &format!("{KILL} -- bash suite.sh"), 1, &["must tolerate outages"]);
@@ -128,6 +130,7 @@ fn expect_around_outage([usual, down, next]: [&str; 3], code: i32, expected: &[&
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_failure_directly_after_an_outage_is_doubtful_until_it_occurs_again() {
     let (passes, refused) = ("report $passes", "report $(fails a refused)");
     let fails = "report $(fails a 'two rows')";
@@ -137,6 +140,7 @@ fn a_failure_directly_after_an_outage_is_doubtful_until_it_occurs_again() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn an_outage_does_not_hide_the_other_messages_of_a_go_test_or_a_script() {
     let go = "go PASS '1: starting'";
     let panics = "go FAIL '1: starting' '2: refused' '3: no rows'
@@ -159,6 +163,7 @@ fn an_outage_does_not_hide_the_other_messages_of_a_go_test_or_a_script() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_check_that_saw_a_wrong_answer_is_neither_an_outage_nor_a_pass() {
     let passes = "report $passes \"<testcase name='a'/>\"";
     let skips = |reason: &str| {
@@ -184,6 +189,7 @@ fn a_check_that_saw_a_wrong_answer_is_neither_an_outage_nor_a_pass() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn an_outage_excuses_only_output_in_which_every_failure_is_accounted_for() {
     let surefire = r"[ERROR] T.a(int, int)[1] -- Time elapsed: 1 s <<< ERROR!\nrefused\n\n[ERROR] Tests run: 2, Errors:";
     for (output, code) in [
@@ -201,6 +207,7 @@ fn an_outage_excuses_only_output_in_which_every_failure_is_accounted_for() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn retries_and_runners_without_results_get_a_warning() {
     for (output, warning) in [
         ("1 passed, 1 rerun in 0.10s", "turn off its retries"),
@@ -271,6 +278,7 @@ fn each_line_of_a_script_that_is_marked_as_failed_is_one_finding() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_retry_is_counted_and_may_hide_only_an_outage() {
     for (message, code, text) in [("refused", 0, "1 retried"), ("stale", 3, "then repeated it")] {
         let flaky =
@@ -280,6 +288,7 @@ fn a_retry_is_counted_and_may_hide_only_an_outage() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn an_outage_hides_no_failure_that_a_runner_prints_beside_it() {
     let cases = [
         (
@@ -339,6 +348,7 @@ fn python_with_pytest() -> Option<&'static str> {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn pytest_does_not_collect_the_tests_that_runs_saved() {
     let Some(python) = python_with_pytest() else { return };
     let dir = suite("");

@@ -90,11 +90,13 @@ fn a_node_changes_its_own_copy_of_the_project() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_node_changes_its_own_copy_of_a_large_file() {
     assert_changes_stay_private(Place::LargeFile, Namespaces);
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_node_changes_its_own_copy_of_a_cache() {
     assert_changes_stay_private(Place::Cache, Namespaces);
 }
@@ -171,11 +173,13 @@ fn assert_opts_out(fields: &str, flags: &str) {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_store_file_opts_out() {
     assert_opts_out("confine = false", "");
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_flag_opts_out() {
     assert_opts_out("", "--no-confine");
 }
@@ -207,6 +211,7 @@ fn commands_that_contain_their_database_change_no_real_file() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_flag_opts_commands_out() {
     let Some(machine) = machine_with_databases() else { return };
     test_command(&machine, "--no-confine");

@@ -32,6 +32,7 @@ fn assert_comparison_keeps_both(wrong: &str, correct: &str) {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn stores_whose_names_differ_outside_ascii_have_their_own_directories() {
     assert_comparison_keeps_both("α.toml", "β.toml");
 }
@@ -58,6 +59,7 @@ fn machine_after_a_pass() -> Option<Machine> {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_passing_junit_file_does_not_survive_a_failed_start() {
     let Some(machine) = machine_after_a_pass() else { return };
     let passing = machine.read("junit.xml");
@@ -129,6 +131,7 @@ fn a_run_whose_directory_is_deleted_is_not_valid() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_campaign_whose_directory_is_deleted_is_not_valid() {
     assert_exits_without_its_directory("campaign --repeat 2 --jobs 1", "ok", &[3, 4]);
 }

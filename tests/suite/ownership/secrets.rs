@@ -78,9 +78,10 @@ impl Ending {
 
 /// Declares one test for each row: its name, its command, its network and its ending.
 macro_rules! cells {
-    ($($name:ident: $command:expr, $network:expr, $ending:expr;)*) => {
+    ($($(#[$tier:meta])* $name:ident: $command:expr, $network:expr, $ending:expr;)*) => {
         $(
             #[test]
+            $(#[$tier])*
             fn $name() {
                 assert_keeps_secrets($command, $network, $ending);
             }
@@ -103,19 +104,19 @@ cells! {
     campaign_gets_sigint: "campaign", Namespaces, Signal("INT");
     campaign_gets_sighup: "campaign", Namespaces, Signal("HUP");
     campaign_gets_sigkill: "campaign", Loopback, Signal("KILL");
-    hunt_finds_a_violation: "hunt", Namespaces, Violation;
-    hunt_fails_to_start: "hunt", Namespaces, FailedStart;
+    #[ignore = "slow tier"] hunt_finds_a_violation: "hunt", Namespaces, Violation;
+    #[ignore = "slow tier"] hunt_fails_to_start: "hunt", Namespaces, FailedStart;
     hunt_gets_sigterm: "hunt", Loopback, Signal("TERM");
     hunt_gets_sigkill: "hunt", Namespaces, Signal("KILL");
-    compare_ends_normally: "compare", Loopback, Normal;
-    compare_finds_a_violation: "compare", Namespaces, Violation;
+    #[ignore = "slow tier"] compare_ends_normally: "compare", Loopback, Normal;
+    #[ignore = "slow tier"] compare_finds_a_violation: "compare", Namespaces, Violation;
     compare_fails_to_start: "compare", Loopback, FailedStart;
-    compare_gets_sighup: "compare", Namespaces, Signal("HUP");
+    #[ignore = "slow tier"] compare_gets_sighup: "compare", Namespaces, Signal("HUP");
     compare_gets_sigkill: "compare", Loopback, Signal("KILL");
-    again_finds_a_violation: "again", Namespaces, Violation;
-    again_fails_to_start: "again", Loopback, FailedStart;
+    #[ignore = "slow tier"] again_finds_a_violation: "again", Namespaces, Violation;
+    #[ignore = "slow tier"] again_fails_to_start: "again", Loopback, FailedStart;
     again_gets_sigkill: "again", Loopback, Signal("KILL");
-    shrink_finds_a_violation: "shrink", Loopback, Violation;
+    #[ignore = "slow tier"] shrink_finds_a_violation: "shrink", Loopback, Violation;
 }
 
 /// Returns a machine whose `project/store.toml` draws on every source of secrets.
@@ -229,6 +230,7 @@ fn assert_no_marker(machine: &Machine, run: &CommandOutput) {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn no_path_contains_the_value_of_a_setting() {
     let Some(machine) = Machine::new(Loopback, &[]) else { return };
     let start = format!("{NODE} {{colour}}");
@@ -284,6 +286,7 @@ fn hand_over_a_run(machine: &Machine) -> String {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_run_is_repeated_in_a_fresh_clone_of_its_project() {
     let Some(machine) = machine_with_module(Namespaces, "import tuning") else { return };
     hand_over_a_run(&machine);
@@ -293,6 +296,7 @@ fn a_run_is_repeated_in_a_fresh_clone_of_its_project() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn without_the_project_again_names_its_commit() {
     let Some(machine) = machine_with_module(Namespaces, "import tuning") else { return };
     let commit = hand_over_a_run(&machine);
@@ -324,11 +328,13 @@ fn a_resumed_campaign_notices_a_changed_module_in_git() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_resumed_campaign_notices_a_changed_module_outside_git() {
     assert_campaign_notices_a_changed_module(false);
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_resumed_campaign_notices_a_changed_settings_file() {
     let import = "import json, os\nos.environ.update(json.load(open('config.json')))";
     let Some(machine) = machine_with_module(Loopback, import) else { return };

@@ -44,6 +44,7 @@ fn assert_shows(browser: &mut Browser, dir: &TestDir, screen: &Screen<'_>) {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_run_and_a_comparison_show_their_results() {
     let Some(mut browser) = start_browser() else { return };
     let dir = TestDir::new();
@@ -69,6 +70,7 @@ fn a_run_and_a_comparison_show_their_results() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_campaign_and_a_hunt_show_their_verdict_their_extent_and_their_violations() {
     let Some(mut browser) = start_browser() else { return };
     let dir = TestDir::new();

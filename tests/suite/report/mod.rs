@@ -302,6 +302,7 @@ fn markup_in_values_is_escaped() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn the_report_of_a_live_run_opens() {
     let Some(mut browser) = start_browser() else { return };
     let dir = TestDir::new();
@@ -349,6 +350,7 @@ fn the_report_of_an_imported_history_opens() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn labels_do_not_overlap_and_ticks_are_distinct() {
     let Some(mut browser) = start_browser() else { return };
     let dir = TestDir::new();

@@ -170,6 +170,7 @@ fn assert_order(
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn the_points_and_states_of_a_page_agree_with_a_replay() {
     let Some(mut browser) = start_browser() else { return };
     let mut indeterminate = [0, 0];

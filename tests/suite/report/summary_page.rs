@@ -30,6 +30,7 @@ fn wait_for_page(path: &Path, is_wanted: impl Fn(&str) -> bool) -> String {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_cell_or_a_dot_leads_to_a_report_or_to_the_command_that_writes_it() {
     let Some(mut browser) = start_browser() else { return };
     let dir = TestDir::new();
@@ -74,6 +75,7 @@ fn a_cell_or_a_dot_leads_to_a_report_or_to_the_command_that_writes_it() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn the_page_follows_a_running_campaign_and_says_that_it_was_interrupted() {
     let dir = TestDir::new();
     let campaign = "campaign --sim --store single --time-limit 3s --rate 30 --jobs 1 --seeds 1..999999 --out c";

@@ -355,6 +355,7 @@ impl Setup {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn the_lag_follows_the_replication_delay_and_the_partition_but_not_the_load() {
     let partitions: [&[(f64, f64)]; 3] = [&[(2.0, 3.0)], &[(2.0, 10.0)], &[(2.0, 30.0)]];
     for (delay, partitions) in [0.2, 1.0, 5.0].into_iter().flat_map(|d| partitions.map(|p| (d, p)))
@@ -377,6 +378,7 @@ fn the_lag_follows_the_replication_delay_and_the_partition_but_not_the_load() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn the_time_to_agree_follows_the_repair_delay_and_the_lag_without_faults_does_not() {
     for repair in [0.5, 2.0, 6.0] {
         let store = Properties { delay: 0.2, repair, ..Properties::default() };
@@ -390,6 +392,7 @@ fn the_time_to_agree_follows_the_repair_delay_and_the_lag_without_faults_does_no
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_periodic_sync_gives_half_its_period_as_the_median_lag() {
     for sync_period in [0.25, 1.0, 4.0] {
         let store = Properties { sync_period, ..Properties::default() };
@@ -428,6 +431,7 @@ fn a_delay_that_is_longer_than_every_pause_between_faults_is_still_measured() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_few_undisturbed_writes_do_not_understate_the_lag_of_a_periodic_sync() {
     let partitions = &[(1.0, 2.0), (4.0, 2.0), (7.0, 2.0), (10.0, 2.0), (12.7, 2.0)];
     // Each time limit ends the run in another phase of the sync.

@@ -65,6 +65,7 @@ fn healthy_stores_are_available_before_the_first_fault() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn the_majority_side_of_raft_is_unavailable_only_during_the_election() {
     let schedule = "at 1s cut leader | rest; at 7s heal";
     let run = compare(&TestDir::new(), &["raft"], &["--runs", "4", "--schedule", schedule]);
@@ -78,6 +79,7 @@ fn the_majority_side_of_raft_is_unavailable_only_during_the_election() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn again_repeats_a_simulated_run_of_a_comparison() {
     let dir = TestDir::new();
     let run = compare(&dir, &["raft"], &[]);
@@ -92,6 +94,7 @@ fn again_repeats_a_simulated_run_of_a_comparison() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn strong_and_eventual_stores_trade_consistency_for_availability() {
     let dir = TestDir::new();
     let run = compare(&dir, &["raft", "paxos", "eventual", "single"], &MEASURED_ONLY);
@@ -137,6 +140,7 @@ fn strong_and_eventual_stores_trade_consistency_for_availability() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_quorum_sweep_fits_80_columns_and_verbose_adds_the_details() {
     let dir = TestDir::new();
     let stores = ["raft", "eventual:r=1,w=1", "eventual:r=2,w=2", "eventual:r=3,w=3"];
@@ -212,6 +216,7 @@ fn without_stores_raft_is_compared_with_eventual_in_any_workload() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn the_warning_of_a_run_is_shown_beside_the_figures_that_it_affects() {
     let dir = TestDir::new();
     let clean = compare(&dir, &[], &["--workload", "register", "--rate", "20"]);
@@ -284,6 +289,7 @@ fn assert_observed(stores: &[(&str, &str)], seeds: u64, time_limit: &str, misses
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn the_observed_guarantee_is_the_true_one() {
     assert_observed(&STRONGEST[..4], 1, "5s", 0);
 }
@@ -308,6 +314,7 @@ fn a_session_guarantee_must_hold_across_nodes_only_with_roam() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn session_guarantees_hold_for_clients_that_switch_nodes() {
     let stores = ["eventual", "eventual:sessions"];
     let run = compare(&TestDir::new(), &stores, &[&MEASURED_ONLY[..], &["--roam"]].concat());
@@ -320,6 +327,7 @@ fn session_guarantees_hold_for_clients_that_switch_nodes() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn overlapping_quorums_are_not_linearizable() {
     // Slow links delay a write's arrival at some replicas, so one read can return the new value and
     // a later read the old one.
@@ -330,6 +338,7 @@ fn overlapping_quorums_are_not_linearizable() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn expect_overrides_the_guarantees_that_a_store_claims() {
     let dir = TestDir::new();
     let run = compare(&dir, &["eventual"], &["--expect", "eventual=linearizable"]);
@@ -419,6 +428,7 @@ fn stores_can_be_compared_on_real_processes() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn the_page_is_self_contained_and_links_to_counterexamples() {
     let Some(mut browser) = start_browser() else { return };
     let dir = TestDir::new();
@@ -467,6 +477,7 @@ fn the_page_is_self_contained_and_links_to_counterexamples() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn writes_are_lost_only_by_a_clock_fault_and_a_note_explains_the_guarantee() {
     let output = |fault: &str| {
         let schedule = format!("at 0s cut n1,n2 | rest; {fault} at 6s heal");
@@ -483,6 +494,7 @@ fn writes_are_lost_only_by_a_clock_fault_and_a_note_explains_the_guarantee() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn naming_a_default_changes_no_figure() {
     let table = |options: &str| {
         let line = format!("compare eventual:r=3,w=3 --sim --seed 2 --time-limit 3s {options}");

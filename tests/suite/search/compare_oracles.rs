@@ -56,6 +56,7 @@ impl Requests {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_side_serves_requests_exactly_if_it_has_their_quorum() {
     for (nodes, minority) in PARTITIONS {
         let quorums: Vec<_> = (1..=nodes).flat_map(|r| (1..=nodes).map(move |w| (r, w))).collect();
@@ -74,6 +75,7 @@ fn a_side_serves_requests_exactly_if_it_has_their_quorum() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn consensus_serves_only_the_majority() {
     for (nodes, minority) in PARTITIONS {
         let mut elections = 0;
@@ -119,26 +121,31 @@ fn assert_recount_agrees(options: &str, schedule: Option<&str>) {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn recount_agrees_with_the_default_comparison() {
     assert_recount_agrees("--sim --seed 1", None);
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn recount_agrees_under_kills_and_pauses() {
     assert_recount_agrees("--sim --seed 1 --workload register --nemesis kill,pause", None);
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn recount_agrees_with_roaming_clients() {
     assert_recount_agrees("--sim --seed 4 --workload register --rate 100 --roam", None);
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn recount_agrees_when_most_reads_are_final() {
     assert_recount_agrees("--sim --seed 5 --workload register:keys=200 --rate 20", None);
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn recount_agrees_when_a_rate_ends_in_a_half() {
     let options = "--sim --seed 7 --nodes 3 --rate 25 --time-limit 4s";
     let json = compare(&TestDir::new(), &format!("--json {options}"), None);
@@ -148,12 +155,14 @@ fn recount_agrees_when_a_rate_ends_in_a_half() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn recount_agrees_under_a_schedule() {
     let schedule = "at 1s cut n1, n2 | rest for 2s; at 4s kill n3 for 1s";
     assert_recount_agrees("paxos eventual:r=2,w=3 --sim --seed 6 --time-limit 6s", Some(schedule));
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn recount_agrees_when_all_clients_are_busy() {
     let schedule = "at 0.5s cut n1, n2 | rest for 2s";
     assert_recount_agrees("--sim --seed 1 --rate 1500 --time-limit 3s", Some(schedule));
@@ -199,6 +208,7 @@ client = "python3 client.py {address}"
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn recount_agrees_with_the_totals_and_ranges_of_several_seeds() {
     let Some(dir) = TestDir::with(&[Need::Python]) else { return };
     let options = "-v --sim --workload register --rate 60";
@@ -220,6 +230,7 @@ fn assert_recount_rejects(dir: &TestDir, printed: &str, old: &str, new: &str, co
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn recount_rejects_a_changed_figure_and_an_unknown_row() {
     let Some(dir) = TestDir::with(&[Need::Python]) else { return };
     let options = "-v --sim --seed 1 --rate 40 --time-limit 4s";
@@ -319,6 +330,7 @@ fn assert_recount_agrees_in(cells: impl IntoIterator<Item = [usize; 3]>) {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn recount_agrees_for_each_store_workload_and_fault() {
     assert_recount_agrees_in([
         [2, 1, 10],

@@ -39,6 +39,7 @@ fn a_violation_that_a_later_command_left_out_counts_for_every_reader() {
 
 /// The harness of these tests checks that every printed path exists, and that links resolve.
 #[test]
+#[ignore = "slow tier"]
 fn shards_in_separate_directories_keep_their_reports() {
     let dir = TestDir::new();
     for shard in 1..=3 {

@@ -54,6 +54,7 @@ fn junit_cases(dir: &TestDir) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn with_one_test_known_a_second_fails_the_run_and_junit_names_both() {
     let dir = project("test_1");
     dir.write("known.toml", "");
@@ -93,6 +94,7 @@ fn without_junit_a_pattern_waives_only_the_failure_that_it_matches() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_known_test_does_not_hide_that_another_hangs() {
     let dir = project("test_1");
     dir.write("hang", "");
@@ -102,6 +104,7 @@ fn a_known_test_does_not_hide_that_another_hangs() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_known_test_hides_nothing_about_the_other_tests() {
     let fails = |name: &str, message: &str| {
         format!("<testcase name='{name}'><failure message='{message}'/></testcase>")
@@ -186,6 +189,7 @@ fn each_test_is_a_kind_that_only_its_own_conditions_waive() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn the_timeline_draws_each_execution_with_its_tests_and_output() {
     let dir = project("test_1");
     let options = "--store raft --nodes 1 --rate 10 --time-limit 1s -v --schedule";

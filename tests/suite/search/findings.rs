@@ -49,6 +49,7 @@ fn json(output: &CommandOutput) -> Value {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn two_crashes_are_two_findings_and_knowing_one_does_not_hide_the_other() {
     let Some(dir) = project() else { return };
     let campaign = format!("campaign --store kv.toml:defect=two-crashes {SHORT_RUN} --jobs 1");
@@ -83,6 +84,7 @@ fn two_crashes_are_two_findings_and_knowing_one_does_not_hide_the_other() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn stale_reads_are_no_second_bug_whatever_the_workload_calls_its_reads() {
     let dir = TestDir::new();
     dir.write("known.toml", "[[issue]]\nname = 'n'\nsymptom = 'stale-read'\n");
@@ -108,6 +110,7 @@ fn a_known_stale_read_does_not_hide_a_later_bug_in_writes() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn an_abort_during_a_stop_is_a_dated_violation_and_after_the_test_a_warning() {
     let Some(dir) = project() else { return };
     let options = "--store kv.toml:defect=abort-at-stop --nodes 1 --rate 30 --time-limit 1s";
@@ -148,6 +151,7 @@ fn a_hunt_minimises_the_load_and_measures_the_rate() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_hunt_hands_over_its_finding() {
     let Some(dir) = project() else { return };
     let finding = hunt(&dir, "3s");

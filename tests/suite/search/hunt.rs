@@ -11,6 +11,7 @@ fn json(run: &CommandOutput) -> Value {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_hunt_finds_a_planted_bug_and_its_log_can_be_resumed_and_merged() {
     let dir = TestDir::new();
     // Almost every run with faults in this part of the search space shows the bug.
@@ -73,6 +74,7 @@ fn a_simulated_hunt_minimises_a_bug_and_prints_a_command_that_shows_it() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_simulated_hunt_of_a_correct_store_finds_nothing_and_prints_its_seed() {
     let dir = TestDir::new();
     for store in ["raft", "raft:reads=lease", "paxos", "single", "eventual"] {
@@ -101,6 +103,7 @@ fn a_hunt_draws_its_seed_and_keeps_it_when_it_is_resumed() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn quiet_summaries_are_only_their_last_line() {
     let Some(dir) = TestDir::with(&[Need::Sandbox]) else { return };
     for (command, verdict) in [

@@ -91,6 +91,7 @@ fn score(dir: &TestDir, bugs: &[Settings], seeds: u64) -> Score {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn two_bugs_of_one_store_are_two_kinds_and_each_entry_matches_only_its_own() {
     let dir = TestDir::new();
     let bugs = ["stale-read", "commit-goes-back"].map(|name| planted_bug(name, 3));
@@ -147,6 +148,7 @@ fn assert_replays(dir: &TestDir, summary: &Value) {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_minimised_run_is_stored_and_replays_wherever_its_shard_is_moved() {
     let dir = TestDir::new();
     let command = format!("{} --seeds 1..4", campaign(&planted_bug("count-forgotten", 4)));

@@ -32,6 +32,7 @@ fn index_rows(dir: &TestDir, site: &str) -> Vec<Value> {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn all_outputs_of_a_campaign_agree() {
     let failing = "--bug follower-read --workload register,append";
     for (options, code, word, headline, failures) in [
@@ -80,6 +81,7 @@ fn all_outputs_of_a_campaign_agree() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn the_index_has_a_row_and_a_page_for_each_command() {
     let dir = TestDir::new();
     let hunt = json(&dir, "hunt --sim --bug stale-read --seed 1 --time-budget 5m");
@@ -104,6 +106,7 @@ fn the_index_has_a_row_and_a_page_for_each_command() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn the_printed_command_gives_the_printed_example_and_needs_each_step() {
     for (bug, cause) in
         [("stale-read", "stale-read"), ("amnesia", "stale-read"), ("ack-before-commit", "no-order")]

@@ -103,6 +103,7 @@ fn accounted_violations(run: &CommandOutput) -> u64 {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_used_directory_gives_the_results_of_a_fresh_one() {
     (1..=2).for_each(|seed| assert_like_a_fresh_directory(seed, 10));
 }
@@ -114,6 +115,7 @@ fn many_used_directories_give_the_results_of_fresh_ones() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_changed_input_is_tested_again_and_cannot_be_merged() {
     let Some(dir) = TestDir::with(&[Need::Sandbox, Need::Python]) else { return };
     rashomon(&dir, "init store.toml store.py");
@@ -156,6 +158,7 @@ fn reusing_runs_of_code_that_no_input_names_gives_a_warning() {
 
 #[test]
 #[cfg(target_os = "linux")]
+#[ignore = "slow tier"]
 fn another_build_of_rashomon_supersedes_the_runs_of_a_campaign_and_a_hunt() {
     let dir = TestDir::new();
     // The tenth byte of an ELF file is padding.

@@ -43,6 +43,7 @@ fn explains(fault: &FaultSpan, node: &str, seconds: f64) -> bool {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn every_crash_in_the_trace_is_a_fault_in_the_results() {
     let mut kinds = BTreeSet::new();
     for (store, seed) in ["raft", "paxos", "eventual"].into_iter().cycle().zip(1..=45) {
@@ -104,6 +105,7 @@ fn clock_offsets_are_in_the_title_the_diagnosis_and_both_pages() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn the_message_diagram_labels_the_messages_of_every_built_in_protocol() {
     for (store, bug, label) in [
         ("raft", "stale-read", ", term "),

@@ -121,6 +121,7 @@ fn a_saved_scenario_can_be_run_again() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_violation_is_shrunk_to_a_file_that_replays_it() {
     let dir = TestDir::new();
     let short = ["--time-limit", "4s", "--rate", "40", "--bug", "stale-read"];
@@ -243,6 +244,7 @@ fn only_claimed_guarantees_cause_violations() {
 
 /// Merged shards give the same results as one process that runs all seeds.
 #[test]
+#[ignore = "slow tier"]
 fn merged_shards_match_an_unsharded_search() {
     let dir = TestDir::new();
     let seeds = ["--bug=stale-read", "--nemesis=partition", "--seeds=1..20", "--keep-going"];

@@ -24,6 +24,7 @@ use super::{IS_QUICK, shuffled_mutants};
 /// Runs every planted bug whose workload can be checked key by key, which gives both valid runs and
 /// many kinds of violation.
 #[test]
+#[ignore = "slow tier"]
 fn streaming_and_whole_history_checks_give_the_same_results() {
     let temporary = tempfile::tempdir().expect("a directory");
     let (directory, mut verdicts) = (RunDir::open(temporary.path()), Vec::new());

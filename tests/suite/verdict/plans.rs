@@ -78,6 +78,7 @@ fn again_names_unknown_keys_and_rejects_impossible_numbers() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn again_uses_the_store_file_of_the_run_from_any_directory() {
     let (dir, broken) = (TestDir::new(), Mock::start(Behaviour::Forgets));
     Mock::describe(&[&broken], &dir, Faults::None);

@@ -137,6 +137,7 @@ fn simulate(dir: &TestDir, workload: WorkloadName, options: &str) -> Option<i32>
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn every_route_gives_the_same_report_for_every_workload() {
     let simulate_and_check = |workload: &WorkloadName| {
         let dir = TestDir::new();

@@ -61,6 +61,7 @@ fn a_healthy_node_cannot_serve_the_final_reads_of_a_broken_one() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_signal_during_recovery_leaves_a_verdict_and_a_report() {
     for (signal, code) in [("TERM", 143), ("INT", 130)] {
         let dir = TestDir::new();
@@ -106,6 +107,7 @@ fn with_file_limit(dir: &TestDir, blocks: u32, arguments: &str) -> CommandOutput
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn an_unwritable_report_masks_no_verdict() {
     let dir = TestDir::new();
     let sim = "sim --workload register --nodes 3 --time-limit 2s --rate 20 --out runs";
@@ -146,6 +148,7 @@ fn an_unwritable_history_masks_no_violation() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn random_faults_do_not_say_each_time_that_a_store_has_no_leader() {
     let (dir, mocks) = (TestDir::new(), [(); 2].map(|()| Mock::start(Behaviour::Correct)));
     Mock::describe(&mocks.each_ref(), &dir, Faults::Ineffective);
@@ -166,6 +169,7 @@ fn a_built_in_store_without_a_leader_gets_no_advice_about_store_files() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_run_reports_that_the_leader_was_unknown() {
     let (dir, mocks) = (TestDir::new(), [(); 2].map(|()| Mock::start(Behaviour::Correct)));
     Mock::describe(&mocks.each_ref(), &dir, Faults::Ineffective);

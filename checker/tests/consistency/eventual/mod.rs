@@ -37,18 +37,11 @@ fn verdicts_match_the_oracle() {
     compare(0..50);
 }
 
-/// Checks 6,000 histories.
-#[test]
-#[ignore = "gate"]
-fn verdicts_match_the_oracle_on_more_seeds() {
-    compare(50..300);
-}
-
-/// Checks 24,000 histories.
+/// Checks 30,000 histories.
 #[test]
 #[ignore = "slow tier"]
 fn verdicts_match_the_oracle_on_many_seeds() {
-    compare(300..1_300);
+    compare(50..1_300);
 }
 
 /// Tests every property on one correct and one buggy history for each model and seed.

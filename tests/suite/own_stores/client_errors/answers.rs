@@ -57,6 +57,7 @@ fn custom(kinds: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn an_unreadable_body_does_not_lack_a_field() {
     let Some(dir) = directory() else { return };
     let habits = "cut infinity page notice twice text spaces";
@@ -69,6 +70,7 @@ fn an_unreadable_body_does_not_lack_a_field() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn an_unreadable_body_does_not_rule_out_a_rejection() {
     let Some(dir) = directory() else { return };
     for (nil, fail) in [
@@ -92,12 +94,14 @@ fn an_unreadable_body_does_not_rule_out_a_rejection() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_custom_workload_survives_damaged_responses() {
     let Some(dir) = directory() else { return };
     assert_only_stale_reads_fail(&dir, "cut infinity page notice twice text", &custom(ALL_VALUES));
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn unreadable_final_reads_are_no_failed_recovery() {
     let Some(dir) = directory() else { return };
     let options = "--time-limit 1s --recovery-timeout 4s";
@@ -106,6 +110,7 @@ fn unreadable_final_reads_are_no_failed_recovery() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_store_may_answer_in_plain_text_and_reject_in_json() {
     let Some(dir) = directory() else { return };
     let tables = register("nil = ['404']", "ok = ['= OK']", "fail = ['/error']");
@@ -117,6 +122,7 @@ fn a_store_may_answer_in_plain_text_and_reject_in_json() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_single_word_is_an_answer_even_after_acknowledgements_in_json() {
     let Some(dir) = directory() else { return };
     let tables = format!("fail = ['/error']\n{}", register(READ, "", "fail = ['/error']"));
@@ -141,6 +147,7 @@ fn a_fragment_of_a_page_is_no_value() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn status_202_is_neither_a_success_nor_a_failure() {
     let Some(dir) = directory() else { return };
     for write in [
@@ -154,6 +161,7 @@ fn status_202_is_neither_a_success_nor_a_failure() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn the_advice_for_a_store_that_always_answers_202_works() {
     let Some(dir) = directory() else { return };
     let line = r#"ok = ["2xx", "202"]"#;
@@ -188,6 +196,7 @@ fn assert_values_are_exact(dir: &TestDir) {
 const ALL_VALUES: &str = "digits lookalikes integers wide fractions decimals nested";
 
 #[test]
+#[ignore = "slow tier"]
 fn strings_come_back_as_they_were_written() {
     let Some(dir) = directory() else { return };
     assert_only_stale_reads_fail(&dir, "", &custom("digits lookalikes twins"));
@@ -205,6 +214,7 @@ fn strings_come_back_as_they_were_written() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn numbers_come_back_as_they_were_written() {
     let Some(dir) = directory() else { return };
     for (habits, kinds) in [("", "wide fractions decimals nested"), ("doubles", "fractions")] {
@@ -220,6 +230,7 @@ fn numbers_come_back_as_they_were_written() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_store_may_return_values_as_strings() {
     let Some(dir) = directory() else { return };
     let with_twins = custom(&format!("{ALL_VALUES} twins"));
@@ -237,6 +248,7 @@ fn a_store_may_return_values_as_strings() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn distinct_identifiers_stay_distinct() {
     let Some(dir) = directory() else { return };
     let tables = "operations.generate = { request = 'GET /kv/id' }\n\
@@ -247,6 +259,7 @@ fn distinct_identifiers_stay_distinct() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_key_that_a_url_cannot_carry_is_not_sent() {
     let Some(dir) = directory() else { return };
     let run = run(&dir, "", &custom("dots integers"), SHORT);
@@ -254,6 +267,7 @@ fn a_key_that_a_url_cannot_carry_is_not_sent() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_request_has_one_content_type() {
     let Some(dir) = directory() else { return };
     let tables = format!("headers.content-TYPE = 'text/plain'\n{}", register(READ, "", CAS));
@@ -261,6 +275,7 @@ fn a_request_has_one_content_type() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_request_without_a_body_has_a_length() {
     let Some(dir) = directory() else { return };
     let tables = register(READ, "", CAS).replace("'\nbody = '{value}", "?{value}");

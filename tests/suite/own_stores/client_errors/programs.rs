@@ -52,6 +52,7 @@ fn assert_verdict(workload: &str, quirks: &str, code: i32, words: &[&str]) {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_log_is_not_accused_when_its_client_program_loses_its_position() {
     let words = [
         "the client program exited (",
@@ -95,6 +96,7 @@ fn a_roaming_client_keeps_its_process() {
 const DISCARDED: &str = "extra response, so its results were discarded";
 
 #[test]
+#[ignore = "slow tier"]
 fn the_results_of_a_program_that_repeats_a_response_are_discarded() {
     assert_verdict("set", "repeats", 3, &[DISCARDED]);
 }

@@ -54,6 +54,7 @@ fn a_rejection_that_also_matches_nil_is_no_stale_read() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn an_overlap_that_is_the_answer_for_an_absent_key_keeps_its_verdict() {
     let read = "nil = ['no /Ok/entry']\nfail = ['no /Ok/entry/value']";
     for (mode, code) in [("plain", 0), ("stale", 1)] {
@@ -65,6 +66,7 @@ fn an_overlap_that_is_the_answer_for_an_absent_key_keeps_its_verdict() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_counterexample_shows_the_responses_and_their_conditions() {
     let Some(dir) = store("stale", "", "nil = ['/Ok/entry = null']") else { return };
     let read = r#"200 {"Ok":{"entry":null}}, which matches `/Ok/entry = null` in `nil`"#;
@@ -75,6 +77,7 @@ fn a_counterexample_shows_the_responses_and_their_conditions() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn the_smoke_test_shows_a_redirect_that_counts_as_absent() {
     let Some(dir) = store("follower", "", "nil = ['no /Ok/entry']") else { return };
     let file = std::fs::read_to_string(dir.path().join("store.toml")).unwrap();
@@ -85,6 +88,7 @@ fn the_smoke_test_shows_a_redirect_that_counts_as_absent() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_key_that_stays_locked_gives_a_warning_and_one_that_is_released_does_not() {
     for (mode, workload, recovery, warning) in [
         ("stuck", "register", "2s", Some("`write` fails")),
@@ -109,6 +113,7 @@ fn a_key_that_stays_locked_gives_a_warning_and_one_that_is_released_does_not() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_final_write_that_one_node_rejects_goes_to_the_next() {
     let top = "fail = ['/Err']\nguarantees = 'no-values-from-nowhere'";
     let Some(dir) = store("frozen", top, "nil = ['/Ok/entry = null']") else { return };
@@ -118,6 +123,7 @@ fn a_final_write_that_one_node_rejects_goes_to_the_next() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_node_that_lacks_the_written_key_gives_a_warning_only_for_a_linearizable_store() {
     for (guarantee, has_warning) in [("linearizable", true), ("no-values-from-nowhere", false)] {
         let top = format!("guarantees = '{guarantee}'");
@@ -129,6 +135,7 @@ fn a_node_that_lacks_the_written_key_gives_a_warning_only_for_a_linearizable_sto
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn final_writes_leave_the_evidence_of_a_loss_alone() {
     let top = "guarantees = 'no-lost-writes'";
     let Some(dir) = store("amnesia", top, "nil = ['/Ok/entry = null']") else { return };
@@ -139,6 +146,7 @@ fn final_writes_leave_the_evidence_of_a_loss_alone() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_client_program_that_starts_slowly_after_the_faults_accuses_no_store() {
     let python = TestDir::with(&[Need::Python]).map(|dir| dir.python()).unwrap_or_default();
     let top = format!(
@@ -152,6 +160,7 @@ fn a_client_program_that_starts_slowly_after_the_faults_accuses_no_store() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn the_panic_of_a_node_that_stays_up_is_quoted() {
     let Some(dir) = store("panic", "fail = ['/Err']", "nil = ['/Ok/entry = null']") else { return };
     let run = test(&dir, "--nodes 1 --nemesis none --time-limit 2s --recovery-timeout 1s", None);
@@ -162,6 +171,7 @@ fn the_panic_of_a_node_that_stays_up_is_quoted() {
 
 /// Without the bounds, an operation lasts 11 s and the kill is 3 s late or more.
 #[test]
+#[ignore = "slow tier"]
 fn a_silent_node_stretches_no_timeout_and_holds_up_no_fault() {
     let python = TestDir::with(&[Need::Python]).map(|dir| dir.python()).unwrap_or_default();
     let top = format!(
@@ -185,6 +195,7 @@ fn a_silent_node_stretches_no_timeout_and_holds_up_no_fault() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_missed_failover_reaches_the_summary_of_a_campaign() {
     let top = "elsewhere = ['/Err/Forward']";
     let Some(dir) = store("follower", top, "nil = ['/Ok/entry = null']") else { return };
@@ -200,6 +211,7 @@ fn a_missed_failover_reaches_the_summary_of_a_campaign() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_kind_of_fault_that_never_began_is_named() {
     let dir = TestDir::new();
     let words = "test --store single --nemesis kill,pause --time-limit 2s --seed 1";

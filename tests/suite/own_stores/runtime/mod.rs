@@ -64,6 +64,7 @@ fn can_change_user() -> bool {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn services_observe_what_they_would_in_docker() {
     if !is_root() {
         assert_same_as_docker(User::current());

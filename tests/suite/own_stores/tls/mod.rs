@@ -80,6 +80,7 @@ fn assert_absent(path: &Path, text: &str) {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn external_nodes_are_verified_in_every_supported_way() {
     let Some(dir) = TestDir::with(&[Need::Python]).map(with_files) else { return };
     let python = dir.python();
@@ -103,6 +104,7 @@ fn external_nodes_are_verified_in_every_supported_way() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_tls_failure_is_a_setup_error_that_names_the_reason() {
     let Some(dir) = TestDir::with(&[Need::Python]) else { return };
     let python = dir.python();
@@ -165,6 +167,7 @@ run = "{python} -c '{verify}' {{tls_ca}} {{tls_certificate}} {{tls_key}} {names}
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn the_value_of_a_variable_reaches_the_store_but_no_file_or_message() {
     let Some(dir) = TestDir::with(&[Need::Sandbox, Need::Python]).map(with_files) else { return };
     let python = dir.python();
@@ -223,6 +226,7 @@ fn sql_uses_tls(programs: &'static str, lines: &str) {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn postgres_is_reached_over_tls() {
     sql_uses_tls(
         "ls /usr/lib/postgresql/*/bin/initdb || command -v initdb",
@@ -239,6 +243,7 @@ start = '''BIN/postgres -D {data}/db -h {host} -p {port} -k {data} -l \
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn mariadb_is_reached_over_tls() {
     sql_uses_tls(
         "PATH=$PATH:/usr/sbin; command -v mariadb-install-db && command -v mariadbd",

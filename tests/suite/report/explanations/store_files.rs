@@ -13,6 +13,7 @@ fn test_template(dir: &TestDir, tables: &str, schedule: &str) -> CommandOutput {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn recovery_runs_no_membership_step_for_certain_members() {
     let Some(dir) = TestDir::with(&[Need::Sandbox, Need::Python]) else { return };
     let members = r#"
@@ -42,6 +43,7 @@ fn a_node_whose_addition_always_fails_is_reported_without_a_violation() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_paused_leader_without_a_term_is_replaced_although_it_keeps_its_claim() {
     let Some(dir) = TestDir::with(&[Need::Sandbox, Need::Python]) else { return };
     // n3 always claims to lead. n1 does so once the custom fault has created the file.
