@@ -112,6 +112,8 @@ fn only_the_verb_of_a_step_is_converted() {
             "at 1s cut db | NAME; at 2s cut db -> NAME\nat 3s transfer to NAME\nat 4s VERB db",
             "when NAME calls write on wal/* in NAME then VERB NAME",
             "when db, NAME enters kill hold 1s VERB NAME",
+            "when db calls truncate on * then VERB db; when db runs NAME hold .5s VERB db",
+            "when db runs transfer + 2 calls VERB db; when in enters on VERB db",
             "then wait for catch-up of NAME; then VERB NAME # NAME",
             "# a \"NAME\r\nat 1s VERB NAME\r\n",
         ] {
@@ -320,7 +322,7 @@ fn source_files(directory: &Path) -> Vec<PathBuf> {
 fn no_other_module_mentions_an_earlier_release() {
     // The converter of node data is one exception, and the databases have releases of their own.
     let exempt = ["harness/src/migrate", "stores/src/node", "systems/src/databases"];
-    let mention = r"(?i)(earlier|old|older|first|previous)\s+(//.?\s+)?release|#\[deprecated|\b(unplug|balk)\b";
+    let mention = r"(?i)(earlier|early|old|older|first|previous)\s+(//.?\s+)?release|#\[deprecated|\b(unplug|balk)\b";
     let mention = Regex::new(mention).unwrap();
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
     let crates =

@@ -18,7 +18,7 @@ pub(super) const RENAMED_VERBS: [(&str, &str); 8] = [
 
 /// Keywords that are followed by a user-chosen name. That name must not be converted, even if it
 /// equals a verb.
-const KEYWORDS_BEFORE_NAMES: [&str; 6] = ["when", "enters", "on", "in", ",", "|"];
+const KEYWORDS_BEFORE_NAMES: [&str; 8] = ["when", "calls", "enters", "runs", "on", "in", ",", "|"];
 
 /// Keywords after which a step has no verb.
 const KEYWORDS_OF_OTHER_STEPS: [&str; 4] = ["admin", "inject", "nodes", "wait"];
@@ -59,15 +59,17 @@ fn replace_verbs<'a>(text: &'a str, replace: impl Fn(&str, &'a str) -> &'a str) 
     let mut replaced = String::new();
     for line in text.split_inclusive('\n') {
         let mut rest = line;
+        let mut before_previous = "";
         let mut previous = "";
         let mut expects_verb = true;
+        let mut expects_name = false;
         while !rest.trim_start().is_empty() && !rest.trim_start().starts_with('#') {
             let (space, after) = rest.split_at(rest.len() - rest.trim_start().len());
             let (token, after) = after.split_at(token_length(after));
-            let is_keyword = expects_verb && !KEYWORDS_BEFORE_NAMES.contains(&previous);
+            let is_keyword = expects_verb && !expects_name;
             // A crash point's `hold 1s` comes before the verb.
-            let is_delay =
-                token == "hold" && after.trim_start().starts_with(|c: char| c.is_ascii_digit());
+            let starts_time = |c: char| matches!(c, '0'..='9' | '.' | '+');
+            let is_delay = token == "hold" && after.trim_start().starts_with(starts_time);
             let is_verb = is_keyword && !is_delay && keywords.contains(&upgrade_verb(token));
             replaced += space;
             replaced += if is_verb { replace(previous, token) } else { token };
@@ -75,6 +77,10 @@ fn replace_verbs<'a>(text: &'a str, replace: impl Fn(&str, &'a str) -> &'a str) 
                 expects_verb = false;
             }
             expects_verb |= token == ";";
+            // No name follows the offset of a crash point, as in `+ 2 calls`.
+            let is_offset = token == "calls" && before_previous == "+";
+            expects_name = !expects_name && !is_offset && KEYWORDS_BEFORE_NAMES.contains(&token);
+            before_previous = previous;
             previous = token;
             rest = after;
         }

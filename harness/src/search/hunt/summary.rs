@@ -195,7 +195,7 @@ impl SuspectedBug {
                 .is_some_and(|kind| kind.guarantee == identity.worst().signature.guarantee);
         let seconds = reproduction.map(|it| it.seconds).filter(|it| *it > 0.0);
         let setup = reproduction.and_then(|it| it.setup.as_ref());
-        // Early releases did not log the reruns.
+        // A log may lack the reruns.
         let is_logged =
             |run: &&String| entries.iter().any(|it| it.record.run.as_ref() == Some(run));
         let rerun = reproduction.and_then(|it| it.run.as_ref()).filter(|run| !is_logged(run));

@@ -356,7 +356,7 @@ pub struct Line {
     /// The result of the run.
     #[serde(flatten)]
     pub record: Record,
-    /// The run's evidence. Early releases stored none.
+    /// The run's evidence. A log may have none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub evidence: Option<Evidence>,
 }

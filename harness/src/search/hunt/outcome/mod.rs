@@ -80,7 +80,7 @@ pub struct Outcome {
     /// Number of steps at the end of the sequence that did not begin. The log omits these steps.
     #[serde(skip)]
     pub(super) steps_left: usize,
-    /// The run's violations and unusual log lines. Early releases stored none.
+    /// The run's violations and unusual log lines. A log may have none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) evidence: Option<Evidence>,
     /// The results of the run's assertions and commands.

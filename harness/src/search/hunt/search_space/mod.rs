@@ -285,7 +285,7 @@ pub struct Choices {
     pub faults: BTreeSet<String>,
     /// Administrative actions.
     pub admin_actions: BTreeSet<String>,
-    /// The kinds of fault that the hunt does not choose from. Early releases stored none.
+    /// The kinds of fault that the hunt does not choose from. A log may have none.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) omitted: BTreeMap<String, Omission>,
     /// The activities that drills can provoke.
