@@ -80,5 +80,6 @@ jobs:
       - run: >-
           cargo test --locked --test cli --test suite --
           check:: cluster:: compare:: compat::digests:: determinism:: embedded:: live_runs:: sim::
-          doctor::doctor_probes_faults docs::terminal_output::the_quick_commands_of_the_readme_work
+          docs::terminal_output::the_quick_commands_of_the_readme_work
           store_files::a_store_file_is_enough postgres::transactions_stay_serializable
+      - run: cargo test --locked --test suite -- --ignored doctor::doctor_probes_faults

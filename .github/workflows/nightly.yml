@@ -44,7 +44,7 @@ jobs:
       fail-fast: false
       matrix:
         # Each is a group of parts, which share one release build.
-        part: [tests, array, macos, zoo]
+        part: [tests, array, features, macos, zoo]
     runs-on: ubuntu-latest
     timeout-minutes: 180
     steps:

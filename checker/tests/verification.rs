@@ -190,8 +190,13 @@ fn a_cycle_names_its_processes_and_needs_no_result_that_it_does_not_list() {
 
 #[test]
 fn the_verifier_imports_no_search() {
-    let allowed =
-        ["history::", "model::", "transactions::input::history::", "transactions::level::"];
+    let allowed = [
+        "history::",
+        "model::",
+        "transactions::input::history::",
+        "transactions::level::",
+        "transactions::report::Witness;",
+    ];
     for source in
         [include_str!("../src/verifier/mod.rs"), include_str!("../src/verifier/transactions.rs")]
     {

@@ -27,10 +27,6 @@ fn invalid_values_are_rejected_with_the_valid_ones() {
         (&["zoo", "--bug", "stale-raed"], "did you mean stale-read?"),
         (&["list"], "stores, workloads, faults, guarantees, models or bugs"),
         (&["test", "--workload", "queue"], "queue needs `enqueue`, which raft does not support"),
-        #[cfg(all(target_os = "linux", feature = "databases"))]
-        (&["test", "--store", "rabbitmq", "--workload", "set"], "supported workloads: queue"),
-        #[cfg(all(target_os = "linux", feature = "databases"))]
-        (&["sim", "--store", "etcd"], "etcd cannot be simulated; choose one of raft, "),
     ] {
         let run = dir.rashomon(arguments);
         assert_eq!(run.code(), Some(2), "{arguments:?}\n{}", run.full_output());

@@ -225,6 +225,20 @@ fn ctrl_c_stops_heals_checks_and_reports() {
     assert_eq!(dir.processes_after(CLEANUP_TIMEOUT), [""; 0]);
 }
 
+#[cfg(target_os = "linux")]
+#[test]
+fn a_database_is_refused_what_it_cannot_do() {
+    let dir = TestDir::new();
+    for (arguments, words) in [
+        (&["test", "--store", "rabbitmq", "--workload", "set"][..], "supported workloads: queue"),
+        (&["sim", "--store", "etcd"], "etcd cannot be simulated; choose one of raft, "),
+    ] {
+        let run = dir.rashomon(arguments);
+        assert_eq!(run.code(), Some(2), "{arguments:?}\n{}", run.full_output());
+        assert!(run.stderr.contains(words), "{arguments:?}\n{}", run.full_output());
+    }
+}
+
 #[test]
 fn invalid_arguments_are_rejected_before_anything_starts() {
     let dir = TestDir::new();
