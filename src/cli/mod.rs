@@ -301,7 +301,14 @@ fn parse_arguments(words: impl Iterator<Item = OsString>) -> Result<Arguments, c
     let mut parser = help::for_terminal(definition(), is_short);
     let invalid =
         |why: String| clap::Error::raw(ErrorKind::ArgumentConflict, printable(&why) + "\n");
-    let mut matches = parser.try_get_matches_from_mut(&words)?;
+    let mut matches = parser.try_get_matches_from_mut(&words).map_err(|error| {
+        // Printing the version exits with 0, which would pass for the verdict of a run.
+        if error.kind() == ErrorKind::DisplayVersion && has_version_with_value(&words) {
+            let remedy = "to test another version of a database, use --binary PATH";
+            return invalid(format!("--version takes no value; {remedy}"));
+        }
+        error
+    })?;
     if let Some(("campaign", options)) = matches.subcommand()
         && let Some(file) = options.get_one::<PathBuf>("file").cloned()
     {
@@ -313,6 +320,12 @@ fn parse_arguments(words: impl Iterator<Item = OsString>) -> Result<Arguments, c
     let name = matches.subcommand_name().unwrap_or_default();
     scope::check(name, &scope::given(&parser, &matches)).map_err(invalid)?;
     arguments_of(&matches)
+}
+
+/// Returns whether a subcommand's `--version` is followed by a word that is not an option.
+fn has_version_with_value(words: &[OsString]) -> bool {
+    let next = words.iter().skip(2).skip_while(|word| *word != "--version").nth(1);
+    next.is_some_and(|word| !word.as_encoded_bytes().starts_with(b"-"))
 }
 
 fn arguments_of(matches: &ArgMatches) -> Result<Arguments, clap::Error> {

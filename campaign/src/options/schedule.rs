@@ -32,13 +32,22 @@ impl ScheduleArgument {
     fn check(&self, parsed: Result<Schedule, ParseError>) -> Result<Schedule, String> {
         let ScheduleArgument { steps, argument } = self;
         let file = if steps == argument { String::new() } else { format!("{argument}: ") };
-        let hint = || verbs::hint(steps).map_or(String::new(), |hint| format!("; {hint}"));
-        let schedule = parsed.map_err(|error| format!("{file}{error}{}", hint()))?;
+        let schedule = parsed.map_err(|error| format!("{file}{}", describe(&error)))?;
         match schedule.random_arguments() {
             Some(arguments) => Err(format!("{file}for random faults, use {arguments} instead")),
             None => Ok(schedule),
         }
     }
+}
+
+/// Returns the message of `error`. For a verb that was renamed, it has only the new name, because the
+/// most similar verb is another fault.
+fn describe(error: &ParseError) -> String {
+    let hint = match error {
+        ParseError::Unknown { name, .. } => verbs::hint(name),
+        ParseError::Unexpected { .. } => None,
+    };
+    hint.unwrap_or_else(|| error.to_string())
 }
 
 /// Parses a schedule, given inline or as a file name.
