@@ -211,6 +211,19 @@ fn a_workload_without_keys_is_refused_before_any_update() {
 }
 
 #[test]
+fn test_commands_are_refused_before_they_run() {
+    let Some(cluster) = Cluster::start(REQUESTS) else { return };
+    let marker = cluster.machine.path("has-run");
+    let options = format!("--nemesis none --time-limit 1s -- 'touch {}'", marker.display());
+    for command in ["test", "campaign --out campaign"] {
+        let run = cluster.run(&format!("{command} {PLAN} {options}"));
+        assert!(!marker.exists(), "{}", run.full_output());
+        assert_exits(&run, &[2]);
+        assert_mentions(&run, &["disposable = true"]);
+    }
+}
+
+#[test]
 fn a_workload_without_keys_runs_on_disposable_data() {
     let Some(cluster) = Cluster::start(&format!("disposable = true{QUEUE}")) else { return };
     assert_exits(&cluster.run(&format!("test {PLAN} --nemesis none --time-limit 1s")), &[0]);

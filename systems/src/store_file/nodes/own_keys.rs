@@ -136,6 +136,11 @@ impl File {
     /// Returns why `workload` must not run, if it has an update that could change others' data. The
     /// operations of a workload program are not known yet, and are checked as they are sent.
     pub(crate) fn why_endangers_data(&self, workload: WorkloadName) -> Option<String> {
+        if workload.commands().is_some() {
+            let why = "test commands choose their own keys, so they could change other data of the \
+                       running nodes; set `disposable = true` in the store file if all their data may be lost";
+            return (self.has_foreign_data() && !self.nodes.is_empty()).then(|| why.to_owned());
+        }
         let own = self.workloads.get(workload.name).map(|own| own.get_ref());
         let listed = own.iter().flat_map(|own| own.listed_functions());
         let built_in = workload.functions.iter().copied().filter(|_| own.is_none());
@@ -145,8 +150,7 @@ impl File {
         };
         let mut updates = listed.chain(built_in).filter(|f| !self.is_read(f) && *f != "watch");
         let keyless = updates.find(|f| !has_keys(f) || !self.sends_key(f))?;
-        (self.has_foreign_data() && workload.commands().is_none())
-            .then(|| keyless_update_error(workload, keyless))
+        self.has_foreign_data().then(|| keyless_update_error(workload, keyless))
     }
 
     /// Whether the key of the operation `f` reaches the store. A transaction's value holds its keys.
