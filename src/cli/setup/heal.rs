@@ -38,18 +38,20 @@ pub(crate) fn run(arguments: &HealArguments) -> Exit {
     if !run.is_dir() {
         return fail(Exit::Usage, &NotARunDirectory(run.clone()));
     }
+    // The journals of a campaign, a hunt or a comparison are in the directories of its runs.
+    let (exit, any_cleaned) = clean_up_all_runs(run, true, |text| print(text));
     let directory = RunDir::open(run);
     match heal(&directory) {
-        Ok(done) if done.is_empty() => {
+        Ok(done) if done.is_empty() && !any_cleaned && exit == Exit::Valid => {
             print(format!("{}: nothing to clean up\n", run.display()));
         }
         Ok(done) => print(describe_cleanup(&directory, &done)),
         Err(error) => {
             print_error(&error, None);
-            return exit_code_for(&error);
+            return exit.worst(exit_code_for(&error));
         }
     }
-    Exit::Valid
+    exit
 }
 
 fn heal(run: &RunDir) -> Result<Vec<String>, HealError> {

@@ -301,6 +301,17 @@ fn heal_undoes_the_fault_of_a_killed_run() {
 }
 
 #[test]
+fn heal_finds_the_fault_in_the_directory_of_a_killed_campaign_or_comparison() {
+    for command in ["campaign", "compare"] {
+        let Some(cluster) = Cluster::start(REQUESTS) else { return };
+        cluster.signal_during_a_fault(command, "KILL");
+        let heal = cluster.run("heal runs/latest");
+        assert_exits(&heal, &[0]);
+        cluster.assert_healed_by(&heal);
+    }
+}
+
+#[test]
 fn a_copied_journal_runs_no_command() {
     let Some(cluster) = Cluster::start(REQUESTS) else { return };
     cluster.signal_during_a_fault("test", "KILL");
