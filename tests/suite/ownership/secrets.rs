@@ -24,8 +24,13 @@ const PRIVATE_SCRIPT: &str = "hornet3859gnat";
 const OUTSIDE_FILE: &str = "walrus4960seal";
 const OUTSIDE_SCRIPT: &str = "lizard5071newt";
 const MENTIONED_FILE: &str = "pigeon6182wren";
+const LINKED_SCRIPT: &str = "falcon7293kite";
+const COMMENT: &str = "salmon8304trout";
+const NUMBER: &str = "941583047261";
+const BESIDE_PATH: &str = "gibbon9415lemur";
+const PASSED_VARIABLE: &str = "osprey0526tern";
 
-const MARKERS: [(&str, &str); 13] = [
+const MARKERS: [(&str, &str); 18] = [
     ("the inherited GITHUB_PAT", INHERITED_TOKEN),
     ("the inherited FOO", INHERITED_PLAIN),
     ("a value in .env", DOTENV),
@@ -39,6 +44,11 @@ const MARKERS: [(&str, &str); 13] = [
     ("a file outside the project", OUTSIDE_FILE),
     ("a script outside the project", OUTSIDE_SCRIPT),
     ("a file that only a script mentions", MENTIONED_FILE),
+    ("a link to a script in a directory of mode 700", LINKED_SCRIPT),
+    ("a comment of the store file", COMMENT),
+    ("the numeric setting pin", NUMBER),
+    ("the inherited BAR, which also has a path", BESIDE_PATH),
+    ("the inherited BAZ, as a setting with an ordinary name", PASSED_VARIABLE),
 ];
 
 /// Exports the values of `.env`, and starts the node.
@@ -46,6 +56,7 @@ const START_SCRIPT: &str = r#"
 set -a
 . ./.env
 [ "$MODE" != seed ] || cat customers.csv
+echo "$BAR"
 exec "$@"
 "#;
 
@@ -68,7 +79,10 @@ impl Ending {
             FailedStart => "fail",
             Normal | Signal(_) => "ok",
         };
-        format!("export GITHUB_PAT={INHERITED_TOKEN} FOO={INHERITED_PLAIN} PIN={PIN} MODE={mode}")
+        format!(
+            "export GITHUB_PAT={INHERITED_TOKEN} FOO={INHERITED_PLAIN} PIN={PIN} MODE={mode} \
+             BAR={BESIDE_PATH}:/tmp BAZ={PASSED_VARIABLE}"
+        )
     }
 
     fn time_limit(self) -> &'static str {
@@ -78,10 +92,9 @@ impl Ending {
 
 /// Declares one test for each row: its name, its command, its network and its ending.
 macro_rules! cells {
-    ($($(#[$tier:meta])* $name:ident: $command:expr, $network:expr, $ending:expr;)*) => {
+    ($($name:ident: $command:expr, $network:expr, $ending:expr;)*) => {
         $(
             #[test]
-            $(#[$tier])*
             fn $name() {
                 assert_keeps_secrets($command, $network, $ending);
             }
@@ -89,7 +102,7 @@ macro_rules! cells {
     };
 }
 
-// Every command and every ending runs in both networks. Every command is killed, and has a violation.
+// A sample for the gate. The slow tier has every combination.
 cells! {
     test_ends_normally: "test", Namespaces, Normal;
     test_finds_a_violation: "test", Loopback, Violation;
@@ -104,19 +117,45 @@ cells! {
     campaign_gets_sigint: "campaign", Namespaces, Signal("INT");
     campaign_gets_sighup: "campaign", Namespaces, Signal("HUP");
     campaign_gets_sigkill: "campaign", Loopback, Signal("KILL");
-    #[ignore = "slow tier"] hunt_finds_a_violation: "hunt", Namespaces, Violation;
-    #[ignore = "slow tier"] hunt_fails_to_start: "hunt", Namespaces, FailedStart;
     hunt_gets_sigterm: "hunt", Loopback, Signal("TERM");
     hunt_gets_sigkill: "hunt", Namespaces, Signal("KILL");
-    #[ignore = "slow tier"] compare_ends_normally: "compare", Loopback, Normal;
-    #[ignore = "slow tier"] compare_finds_a_violation: "compare", Namespaces, Violation;
     compare_fails_to_start: "compare", Loopback, FailedStart;
-    #[ignore = "slow tier"] compare_gets_sighup: "compare", Namespaces, Signal("HUP");
     compare_gets_sigkill: "compare", Loopback, Signal("KILL");
-    #[ignore = "slow tier"] again_finds_a_violation: "again", Namespaces, Violation;
-    #[ignore = "slow tier"] again_fails_to_start: "again", Loopback, FailedStart;
     again_gets_sigkill: "again", Loopback, Signal("KILL");
-    #[ignore = "slow tier"] shrink_finds_a_violation: "shrink", Loopback, Violation;
+}
+
+/// Declares a slow test for each row, which ends its command in every way, in both networks.
+macro_rules! every_ending {
+    ($($name:ident: $command:expr;)*) => {
+        $(
+            #[test]
+            #[ignore = "slow tier"]
+            fn $name() {
+                let signals = ["INT", "TERM", "HUP", "KILL"].map(Signal);
+                for ending in [Normal, Violation, FailedStart].into_iter().chain(signals) {
+                    for network in [Namespaces, Loopback] {
+                        assert_keeps_secrets($command, network, ending);
+                    }
+                }
+            }
+        )*
+    };
+}
+
+every_ending! {
+    test_ends_in_every_way: "test";
+    campaign_ends_in_every_way: "campaign";
+    hunt_ends_in_every_way: "hunt";
+    compare_ends_in_every_way: "compare";
+    again_ends_in_every_way: "again";
+}
+
+#[test]
+#[ignore = "slow tier"]
+fn shrink_finds_a_violation() {
+    for network in [Namespaces, Loopback] {
+        assert_keeps_secrets("shrink", network, Violation);
+    }
 }
 
 /// Returns a machine whose `project/store.toml` draws on every source of secrets.
@@ -129,18 +168,22 @@ fn machine_with_secrets(network: Network) -> Option<Machine> {
     machine.write("project/hook.sh", format!("#!/bin/sh\n: {PRIVATE_SCRIPT}\n"));
     machine.set_mode("project/config.yaml", 0o600);
     machine.set_mode("project/hook.sh", 0o600);
+    machine.write("project/closed/tool.sh", format!("#!/bin/sh\n: {LINKED_SCRIPT}\n"));
+    machine.set_mode("project/closed", 0o700);
+    std::os::unix::fs::symlink("closed/tool.sh", machine.path("project/tool.sh")).unwrap();
     machine.write("other/production.yaml", format!("owner: {OUTSIDE_FILE}\n"));
     machine.write("other/deploy.sh", format!("#!/bin/sh\n: {OUTSIDE_SCRIPT}\n"));
 
     // The node only logs these words. It neither opens the files nor connects to the URL.
     let words = format!(
         "{{admin_password}} {{env:PIN}} postgres://app:{URL_PASSWORD}@db.invalid/app \
-         config.yaml hook.sh ../other/production.yaml ../other/deploy.sh"
+         {{pin}} {{upstream}} config.yaml hook.sh tool.sh ../other/production.yaml ../other/deploy.sh"
     );
     let target = format!("/{{key}}?api_key={QUERY}&pin={{env:PIN}}");
     let store = format!(
         r#"start = "sh start.sh {NODE} {words}"
-        settings.admin_password = ""
+        settings = {{ admin_password = "", upstream = "", pin = {NUMBER} }}
+        # sql = "postgres://app:{COMMENT}@db.invalid/app"
         headers.Authorization = "Bearer {HEADER}"
         read = {{ request = "GET {target}", nil = ["200 = null"] }}
         write = {{ request = "PUT {target}", body = "{{value}}" }}"#
@@ -164,7 +207,7 @@ fn assert_keeps_secrets(command: &str, network: Network, ending: Ending) {
     let project = Snapshot::of(&machine.path("project"));
     std::fs::create_dir(machine.path("out")).unwrap();
 
-    let store = format!("project/store.toml:admin_password={SETTING}");
+    let store = format!("project/store.toml:admin_password={SETTING},upstream={PASSED_VARIABLE}");
     let plan = format!("{ONE_NODE} --time-limit {}", ending.time_limit());
     let outputs = "--out out/runs --junit out/junit.xml";
     // The run that `again` or `shrink` repeats has no secret setting, because its plan cannot keep one.
@@ -177,7 +220,7 @@ fn assert_keeps_secrets(command: &str, network: Network, ending: Ending) {
         "campaign" => format!("campaign --store {store} {plan} --keep-valid {outputs}"),
         "compare" => format!("compare {store} project/second.toml {plan} --out out/runs"),
         "hunt" => {
-            let budget = if ending == Violation { "3s" } else { "2m" };
+            let budget = if matches!(ending, Normal | Violation) { "3s" } else { "2m" };
             let plan = "--nodes 1 --workload register --nemesis pause --seed 1 --jobs 1";
             format!("hunt --store {store} {plan} --time-budget {budget} {outputs}")
         }
@@ -194,6 +237,8 @@ fn assert_keeps_secrets(command: &str, network: Network, ending: Ending) {
     let run = run_until(&machine, ending, &arguments, "out");
 
     match ending {
+        // So short a hunt may have no effective fault.
+        Normal if command == "hunt" => assert_exits(&run, &[0, 3]),
         Normal => assert_exits(&run, &[0]),
         // A comparison shows violations in its table, and a minimised violation is a success.
         Violation if ["compare", "shrink"].contains(&command) => assert_exits(&run, &[0, 1]),
@@ -204,8 +249,9 @@ fn assert_keeps_secrets(command: &str, network: Network, ending: Ending) {
     assert_no_marker(&machine, &run);
     project.assert_unchanged_by(&run);
     // The secrets must be hidden in the node's log, rather than dropped along with it. A campaign or
-    // hunt discards an interrupted run.
-    let is_discarded = matches!(ending, Signal(_)) && ["campaign", "hunt"].contains(&command);
+    // hunt discards an interrupted run, and a hunt also a valid one.
+    let is_discarded = matches!(ending, Signal(_)) && ["campaign", "hunt"].contains(&command)
+        || ending == Normal && command == "hunt";
     if ending != Signal("KILL") && !is_discarded {
         let has_log = !machine.places_of("configured with", "out").is_empty()
             || run.full_output().contains("configured with");

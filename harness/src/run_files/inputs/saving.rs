@@ -249,13 +249,14 @@ impl Selection {
             role == Role::Named && (!inputs.runs_in_project() || !is_own && is_installed(path));
         let small = read_small(path).filter(|_| !program.is_in_path && !is_foreign);
         let is_script = small.as_ref().is_some_and(|bytes| is_script(path, bytes));
-        let is_private = role != Role::Listed && is_private(path, project);
+        // A link may lead into a private directory, or out of the project.
+        let real = path.canonicalize().unwrap_or_default();
+        let is_private =
+            role != Role::Listed && (is_private(path, project) || is_private(&real, project));
         let seems_secret =
             |bytes: &Vec<u8>| is_private && !is_script || looks_secret(path, project, bytes);
         program.is_secret = is_secret_file(path)
             || role != Role::Listed && small.as_ref().is_some_and(seems_secret);
-        // A link may lead out of the project.
-        let real = path.canonicalize().unwrap_or_default();
         let is_inside = is_own && real.starts_with(project);
         // A configuration's project is its directory.
         let is_beside =

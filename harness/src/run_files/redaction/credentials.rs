@@ -14,7 +14,7 @@ use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
 use super::recognition::{credentials_in, credentials_in_command, is_literal, is_secret};
-use super::secret::{MIN_BYTES, MIN_WORD_BYTES};
+use super::secret::{MIN_BYTES, MIN_WORD_BYTES, Secret};
 use crate::text::text_file;
 
 /// The start of the names of the variables that stand for the credentials of a file.
@@ -60,7 +60,7 @@ pub fn withhold_from_setting(name: &str, value: &str, file: &str) -> String {
     }
     // If the shell has inserted a variable, a repeated run can use that too.
     let is_source = |(variable, text): &(String, String)| {
-        text == value && (is_secret(variable, text) || is_secret(name, text))
+        text == value && (is_secret(name, text) || Secret::is_hidden_in_messages(variable, text))
     };
     let mut inherited = std::env::vars_os().filter_map(|(variable, text)| {
         Some((variable.into_string().ok()?, text.into_string().ok()?))
@@ -102,23 +102,44 @@ fn replace_in_file(text: &str, variables: &mut Variables) -> String {
     sort::by(&mut strings, |string| string.span.start);
     let (mut replaced, mut end) = (String::new(), 0);
     for FileString { keys, span, value } in strings {
-        match keys[..] {
+        replaced += &replace_in_comments(&text[end..span.start]);
+        end = span.end;
+        let is_recorded = match keys[..] {
             // Runs record these texts, so they cannot have variables.
-            ["name"] | ["vary", ..] | ["workloads", _, "operations", ..] => continue,
-            ["settings", name] if is_varied(document.get_ref(), name) => continue,
-            _ => {}
-        }
-        let new_value = replace_in_string(FILE_PREFIX, &keys, value, variables);
-        if new_value != value {
-            replaced += &text[end..span.start];
-            replaced += &rewrite_string(&text[span.clone()], value, &new_value);
-            end = span.end;
-        }
+            ["name"] | ["vary", ..] | ["workloads", _, "operations", ..] => true,
+            ["settings", name] => is_varied(document.get_ref(), name),
+            _ => false,
+        };
+        let new_value = match is_recorded {
+            true => value.to_owned(),
+            false => replace_in_string(FILE_PREFIX, &keys, value, variables),
+        };
+        replaced += &rewrite_string(&text[span], value, &new_value);
     }
-    replaced + &text[end..]
+    replaced + &replace_in_comments(&text[end..])
 }
 
-/// A string in a TOML file.
+/// Replaces the credentials in the comments of `toml`, which has no strings outside them. A comment
+/// is often a line that was in use. Nothing needs its variables, so they are not remembered.
+fn replace_in_comments(toml: &str) -> String {
+    let mut replaced = String::new();
+    for line in toml.split_inclusive('\n') {
+        let Some((code, comment)) = line.split_once('#') else {
+            replaced += line;
+            continue;
+        };
+        let text = comment.trim_start_matches('#');
+        let marks = &comment[..comment.len() - text.len()];
+        // The table of a line that is commented out is unknown. Settings have the strictest rule.
+        let as_setting = replace_in_file(&format!("[settings]\n{text}"), &mut Variables::new());
+        let text = as_setting.split_once('\n').map_or(text, |(_header, line)| line);
+        let text = replace_in_string(FILE_PREFIX, &["comment"], text, &mut Variables::new());
+        replaced += &format!("{code}#{marks}{text}");
+    }
+    replaced
+}
+
+/// A string in a TOML file, or the number of a setting.
 struct FileString<'a> {
     keys: Vec<&'a str>,
     /// The place of its source, with the quotes.
@@ -135,6 +156,9 @@ fn collect_strings<'a>(
         DeValue::String(string) => {
             strings.push(FileString { keys, span: value.span(), value: string });
         }
+        DeValue::Integer(number) if matches!(keys[..], ["settings", _]) => {
+            strings.push(FileString { keys, span: value.span(), value: number.as_str() });
+        }
         DeValue::Array(items) => {
             items.iter().for_each(|item| collect_strings(keys.clone(), item, strings));
         }
@@ -149,7 +173,9 @@ fn collect_strings<'a>(
 
 /// Returns TOML for the string `new`, with as many lines as the `source` of the string `old`.
 fn rewrite_string(source: &str, old: &str, new: &str) -> String {
-    if source.contains(old) {
+    if old == new {
+        return source.to_owned();
+    } else if source.starts_with(['"', '\'']) && source.contains(old) {
         return source.replacen(old, new, 1);
     }
     // JSON's escapes are valid in TOML, where a backslash also joins lines.
@@ -218,6 +244,25 @@ fn name_variable(stem: &str, credential: &str, variables: &mut Variables) -> Str
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn numbers_and_comments_lose_their_credentials_too() {
+        let text = r#"# start = "db --password zq-1"
+start = "db # --nodes 3" # or use db://app:zq-2@db
+## admin_password = "zq-3"
+# headers.Authorization = "Bearer zq-4"
+# The key is a number.
+settings = { pin = 482913, limit = 482914 }
+"#;
+        let replaced = replace_in_file(text, &mut Variables::new());
+        assert!(!replaced.contains("zq-") && !replaced.contains("482913"), "{replaced}");
+        assert_eq!(replaced.lines().count(), text.lines().count());
+        assert!(replaced.contains("# The key is a number.\n"), "{replaced}");
+        let file: toml::Table = replaced.parse().unwrap();
+        assert_eq!(file["start"].as_str(), Some("db # --nodes 3"));
+        assert_eq!(file["settings"]["pin"].as_str(), Some("{env:RASHOMON_SECRET_PIN}"));
+        assert_eq!(file["settings"]["limit"].as_integer(), Some(482_914));
+    }
 
     #[test]
     fn credentials_become_variables_and_the_rest_of_the_file_stays() {

@@ -6,6 +6,8 @@ use std::sync::LazyLock;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use regex::Regex;
 
+use super::secret::MIN_BYTES;
+
 /// The endings of the last word of a password's name.
 const PASSWORD_ENDINGS: [&str; 7] =
     ["apikey", "masterauth", "passphrase", "passwd", "password", "requirepass", "secret"];
@@ -90,7 +92,11 @@ fn is_path(value: &str) -> bool {
     };
     let is_relative = |entry: &str| ["./", "../", "~/"].iter().any(|dots| entry.starts_with(dots));
     let is_entry = |entry: &str| starts_at_directory(entry) || is_relative(entry);
-    !value.contains("://") && value.split(':').any(is_entry)
+    // A list may also have plain directories such as `bin`, but no token beside its paths.
+    let is_directory = |entry: &str| {
+        entry.len() < MIN_BYTES || entry.starts_with(['/', '.', '~']) || Path::new(entry).exists()
+    };
+    !value.contains("://") && value.split(':').any(is_entry) && value.split(':').all(is_directory)
 }
 
 /// Returns the passwords of the URLs and connection strings in `text`.
@@ -148,7 +154,7 @@ pub(crate) fn credentials_in(text: &str) -> impl Iterator<Item = &str> {
 }
 
 /// Returns the credentials that `command` gives to options such as `--password`, to variables such as
-/// `API_TOKEN`, and to the headers of `curl`.
+/// `API_TOKEN`, to the headers and the login of `curl`, to `redis-cli`, and in the fields of JSON.
 pub(super) fn credentials_in_command(command: &str) -> impl Iterator<Item = &str> {
     const VALUE: &str = r#"([^\s"'`\\;&-][^\s"'`\\;&]*)"#;
     static OPTION: LazyLock<Regex> = LazyLock::new(|| {
@@ -162,6 +168,16 @@ pub(super) fn credentials_in_command(command: &str) -> impl Iterator<Item = &str
         let pattern = format!(r#"(?:-H|--header) *["']([\w-]+): *(?:[A-Za-z]+ +)?{VALUE}"#);
         Regex::new(&pattern).expect("the pattern is valid")
     });
+    static LOGIN: LazyLock<Regex> = LazyLock::new(|| {
+        // These short options mean other things to other programs.
+        let curl = r#"\bcurl\b[^;|\n]* (?:-u|--user)[ =]*["']?[^\s:]*:"#;
+        let redis = r#"\b(?:redis|valkey)-cli\b[^;|\n]* (?:-a|--pass) +["']?"#;
+        Regex::new(&format!("(?:{curl}|{redis}){VALUE}")).expect("the pattern is valid")
+    });
+    static FIELD: LazyLock<Regex> = LazyLock::new(|| {
+        let name = format!(r"[\w-]*(?i-u:{}|api[-_]key|token)", PASSWORD_ENDINGS.join("|"));
+        Regex::new(&format!(r#""{name}" *: *"([^"\\]+)""#)).expect("the pattern is valid")
+    });
     let in_options = OPTION.captures_iter(command).filter_map(|found| {
         let (_, [name, value]) = found.extract();
         // A cluster's token only names it.
@@ -172,7 +188,9 @@ pub(super) fn credentials_in_command(command: &str) -> impl Iterator<Item = &str
         let (_, [name, value]) = found.extract();
         is_secret(name, value).then_some(value)
     });
-    in_options.chain(in_headers).filter(|value| is_literal(value) && !is_path(value))
+    let others = LOGIN.captures_iter(command).chain(FIELD.captures_iter(command));
+    let others = others.map(|found| found.extract::<1>().1[0]);
+    in_options.chain(in_headers).chain(others).filter(|value| is_literal(value) && !is_path(value))
 }
 
 /// Returns whether `value` is spelt out, and is more than a switch. A placeholder or a shell's
@@ -266,10 +284,14 @@ mod tests {
             "db --set auth.password=made-up",
             "db --dsn 'password=made-up host=db'",
             "db --options=user=app,password=made-up",
+            "curl -s -u app:made-up db",
+            "redis-cli -h db -a made-up ping",
+            r#"{"user": "app", "password": "made-up", "key": "x"}"#,
         ] {
             assert_eq!(Vec::from_iter(credentials_in_command(command)), ["made-up"], "{command}");
         }
-        let command = "db --initial-cluster-token first --tls-key node.key --password {password}";
+        let command = "db --initial-cluster-token first --tls-key node.key --password {password} \
+                       -u 1000:1000 -a address";
         assert_eq!(credentials_in_command(command).next(), None);
     }
 
@@ -288,5 +310,6 @@ mod tests {
     fn a_token_that_starts_with_a_slash_is_no_path() {
         assert!(is_harmless("A", "/tmp/not/there") && is_harmless("A", "bin:./lib"));
         assert!(!is_harmless("A", "/k3Jx/9w+Qz") && !is_harmless("A", "https://host/tmp"));
+        assert!(!is_harmless("A", "k3Jx9wQz:/tmp/a"));
     }
 }

@@ -92,6 +92,12 @@ impl Secret {
         secrets
     }
 
+    /// Returns whether the whole `value` of the variable `name` is hidden in messages too.
+    pub(super) fn is_hidden_in_messages(name: &str, value: &str) -> bool {
+        let secrets = Self::in_variable(name, value);
+        secrets.iter().any(|secret| secret.value == value && secret.reach >= Reach::ForeignText)
+    }
+
     /// Returns the passwords of the URLs and connection strings in `text`.
     pub fn passwords_in(text: &str) -> Vec<Self> {
         passwords_in(text).flat_map(Self::password).collect()
