@@ -41,9 +41,10 @@ const SETTINGS_EXTENSIONS: [&str; 13] = [
     "yaml",
     "yml",
 ];
-/// The keys that mark a TOML file as a store file, a campaign, a plan or a list of known issues.
-const OWN_KEYS: [&str; 9] =
-    ["client", "commands", "compose", "image", "issue", "read", "roles", "start", "store"];
+/// The keys that mark a TOML file as a store file, a campaign, a plan or a list of known issues. A
+/// server's configuration may have tables of these names.
+const OWN_KEYS: [&str; 8] =
+    ["client", "commands", "compose", "image", "issue", "roles", "start", "store"];
 /// The directories of installed packages and of build results.
 const GENERATED_DIRECTORIES: [&str; 5] =
     ["__pycache__", "node_modules", "site-packages", "target", "venv"];
@@ -144,7 +145,9 @@ fn is_for_rashomon(path: &Path) -> bool {
     let text = || text_file::read(path).unwrap_or_default();
     if has_extension(path, &["toml"]) {
         let table = text().parse::<toml::Table>().unwrap_or_default();
-        return table.is_empty() || OWN_KEYS.iter().any(|key| table.contains_key(*key));
+        let has_own_key = |key: &&str| table.get(*key).is_some_and(|value| !value.is_table());
+        let has_request = table.get("read").is_some_and(|read| read.get("request").is_some());
+        return table.is_empty() || OWN_KEYS.iter().any(has_own_key) || has_request;
     }
     has_extension(path, &["json"]) && {
         let text = text();
@@ -155,4 +158,25 @@ fn is_for_rashomon(path: &Path) -> bool {
 fn is_environment_file(name: &str) -> bool {
     (name.starts_with(".env") || name.ends_with(".env"))
         && !EXAMPLE_ENDINGS.iter().any(|ending| name.ends_with(ending))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_servers_configuration_is_source_and_our_own_files_are_not() {
+        let project = tempfile::tempdir().unwrap();
+        let path = project.path().join("file.toml");
+        for (text, is_counted) in [
+            ("[store]\nsync = false", true),
+            ("[client]\nport = 1\n[read]\nmode = 'local'", true),
+            ("store = 'store.toml'", false),
+            ("nodes = ['a:1']\nread.request = 'GET /{key}'", false),
+            ("[[issue]]\nname = 'a'", false),
+        ] {
+            fs::write(&path, text).unwrap();
+            assert_eq!(is_source(&path), is_counted, "{text}");
+        }
+    }
 }
