@@ -133,7 +133,14 @@ pub fn run() -> Exit {
         Ok(arguments) => arguments,
         Err(error) => {
             print_parse_error(&error);
-            return if error.use_stderr() { Exit::Usage } else { Exit::Valid };
+            if !error.use_stderr() {
+                return Exit::Valid;
+            }
+            // CI would show an earlier pass beside this failure. The exit code is already an error.
+            if let Some(path) = named_junit_file(std::env::args_os()) {
+                let _ = OutputKind::Junit.remove_earlier(&path);
+            }
+            return Exit::Usage;
         }
     };
     let _ = VERBOSITY.set(match (arguments.verbosity.quiet, arguments.verbosity.verbose) {
@@ -320,6 +327,19 @@ fn parse_arguments(words: impl Iterator<Item = OsString>) -> Result<Arguments, c
     let name = matches.subcommand_name().unwrap_or_default();
     scope::check(name, &scope::given(&parser, &matches)).map_err(invalid)?;
     arguments_of(&matches)
+}
+
+/// Returns the value of `--junit` on a command line that could not be parsed.
+fn named_junit_file(words: impl Iterator<Item = OsString>) -> Option<PathBuf> {
+    let mut words = words.take_while(|word| word != "--");
+    while let Some(word) = words.next() {
+        if word == "--junit" {
+            return words.next().map(PathBuf::from);
+        } else if let Some(path) = word.to_str().and_then(|word| word.strip_prefix("--junit=")) {
+            return Some(path.into());
+        }
+    }
+    None
 }
 
 /// Returns whether a subcommand's `--version` is followed by a word that is not an option.

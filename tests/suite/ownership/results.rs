@@ -82,6 +82,22 @@ fn a_passing_junit_file_does_not_survive_a_failed_start() {
 }
 
 #[test]
+fn a_passing_junit_file_does_not_survive_a_usage_error() {
+    let Some(machine) = machine_after_a_pass() else { return };
+    let passing = machine.read("junit.xml");
+    machine.write("campaign.toml", "seeds =");
+    for arguments in [
+        "test --nodes many --junit junit.xml",
+        "test --junit=junit.xml --store missing.toml",
+        "campaign campaign.toml --junit junit.xml",
+    ] {
+        machine.write("junit.xml", &passing);
+        assert_exits(&machine.run("", arguments), &[2]);
+        assert!(!junit_passes(&machine), "the JUnit file still passes after `{arguments}`");
+    }
+}
+
+#[test]
 fn a_passing_junit_file_does_not_survive_a_killed_run() {
     let Some(machine) = machine_after_a_pass() else { return };
     let options = "--time-limit 2m --junit junit.xml";
