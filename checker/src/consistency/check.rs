@@ -60,8 +60,10 @@ impl<'a> Question<'a> {
         let checker =
             GuaranteeChecker { objects: &objects, assumption, hierarchy: OnceCell::new() };
         let own_budget = || budget.for_object(GRACE_WORK_FACTOR * history.len());
-        let row =
-            |&promise| Row { promise, finding: checker.check_guarantee(promise, &own_budget()) };
+        let row = |&guarantee| Row {
+            guarantee,
+            finding: checker.check_guarantee(guarantee, &own_budget()),
+        };
         let uncheckable = |&guarantee| Some((guarantee, objects.why_uncheckable(guarantee)?));
         let mut answer = Answer {
             rows: self.guarantees.iter().map(row).collect(),
@@ -124,8 +126,8 @@ impl<'a> Question<'a> {
                 *result = again.clone();
             }
         };
-        for row in answer.rows.iter_mut().filter(|row| may_depend(&row.promise)) {
-            let again = again.rows.iter().find(|again| again.promise == row.promise);
+        for row in answer.rows.iter_mut().filter(|row| may_depend(&row.guarantee)) {
+            let again = again.rows.iter().find(|again| again.guarantee == row.guarantee);
             confirm(&mut row.finding, again.map(|again| &again.finding));
         }
         if let Some(together) = &mut answer.together {
@@ -138,7 +140,7 @@ impl Answer {
     fn violated(&self) -> impl Iterator<Item = Guarantee> {
         let rows =
             self.rows.iter().filter(|row| matches!(row.finding, GuaranteeResult::Violated(_)));
-        rows.map(|row| row.promise)
+        rows.map(|row| row.guarantee)
     }
 }
 

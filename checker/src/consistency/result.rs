@@ -67,7 +67,7 @@ pub struct Edge {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Row {
     /// The guarantee that was checked.
-    pub promise: Guarantee,
+    pub guarantee: Guarantee,
     /// The result of the check.
     #[serde(flatten)]
     pub finding: GuaranteeResult,

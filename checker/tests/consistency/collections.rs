@@ -192,7 +192,7 @@ fn lists_sets_and_counters_match_the_definitions() {
             check(&history(&ops, Some(end)), Guarantee::outside_hierarchy(), &Options::default());
         for row in &rows {
             let is_sum = insert == "increment";
-            let holds = match row.promise {
+            let holds = match row.guarantee {
                 Guarantee::Convergence => facts.converged(),
                 Guarantee::NoLostWrites => facts.nothing_lost(),
                 Guarantee::NoValuesFromNowhere => facts.nothing_from_nowhere(),
@@ -206,7 +206,7 @@ fn lists_sets_and_counters_match_the_definitions() {
                     continue;
                 }
             };
-            tally.compare(row.promise, &row.finding, holds, &format!("seed {seed}, {insert}"));
+            tally.compare(row.guarantee, &row.finding, holds, &format!("seed {seed}, {insert}"));
         }
     }
     tally.assert_both_verdicts(&[

@@ -160,8 +160,8 @@ fn verdicts(ops: &[Op], end: Option<u64>) -> (Vec<String>, Vec<String>) {
     }
     for row in check(&history, &Guarantee::ALL, &Options::default()) {
         match row.finding {
-            GuaranteeResult::Violated(_) => violated.push(row.promise.to_string()),
-            GuaranteeResult::Unknown { .. } => unknown.push(row.promise.to_string()),
+            GuaranteeResult::Violated(_) => violated.push(row.guarantee.to_string()),
+            GuaranteeResult::Unknown { .. } => unknown.push(row.guarantee.to_string()),
             GuaranteeResult::Held { .. } => {}
         }
     }
@@ -238,7 +238,7 @@ fn every_guarantee_and_anomaly_has_an_example() {
         let (ops, end) = parse(&example.text);
         for row in check(&history(&ops, end), &Guarantee::ALL, &Options::default()) {
             if let GuaranteeResult::Violated(violation) = row.finding {
-                violated.insert(row.promise);
+                violated.insert(row.guarantee);
                 if example.name.starts_with(violation.anomaly.map_or("-", Anomaly::as_str)) {
                     anomalies.extend(violation.anomaly);
                 }

@@ -192,9 +192,9 @@ fn registers_match_the_definitions() {
         let facts = Facts::of(&ops, end, clocks);
         let rows = check(&history(&ops, Some(end)), Guarantee::outside_hierarchy(), &options);
         let context = format!("seed {seed}, {clocks:?}");
-        for row in rows.iter().filter(|row| row.promise != Guarantee::NoFalseConcurrency) {
-            if let Some(holds) = facts.register_has(row.promise) {
-                tally.compare(row.promise, &row.finding, holds, &context);
+        for row in rows.iter().filter(|row| row.guarantee != Guarantee::NoFalseConcurrency) {
+            if let Some(holds) = facts.register_has(row.guarantee) {
+                tally.compare(row.guarantee, &row.finding, holds, &context);
             }
         }
     }
@@ -217,7 +217,7 @@ fn siblings_match_the_definitions() {
             check(&history(&ops, Some(end)), Guarantee::outside_hierarchy(), &Options::default());
         let context = format!("seed {seed}");
         for row in &rows {
-            let holds = match row.promise {
+            let holds = match row.guarantee {
                 Guarantee::Convergence => facts.converged(),
                 Guarantee::NoLostWrites => facts.no_value_lost(),
                 Guarantee::NoResurrection => facts.no_resurrection(),
@@ -227,7 +227,7 @@ fn siblings_match_the_definitions() {
                 Guarantee::NoFalseConcurrency => facts.no_false_concurrency(),
                 _ => continue,
             };
-            tally.compare(row.promise, &row.finding, holds, &context);
+            tally.compare(row.guarantee, &row.finding, holds, &context);
         }
     }
     let checked = Guarantee::outside_hierarchy().iter().copied().filter(|guarantee| {
@@ -281,14 +281,14 @@ fn a_long_valid_history_is_decided() {
     let rows = check(&history(&ops, None), &Guarantee::ALL, &Options::default());
     for row in rows {
         let is_final = matches!(
-            row.promise,
+            row.guarantee,
             Guarantee::Convergence | Guarantee::NoLostWrites | Guarantee::NoResurrection
         );
         match row.finding {
-            GuaranteeResult::Held { .. } => assert!(!is_final, "{}", row.promise),
-            GuaranteeResult::Unknown { .. } => assert!(is_final, "{}", row.promise),
+            GuaranteeResult::Held { .. } => assert!(!is_final, "{}", row.guarantee),
+            GuaranteeResult::Unknown { .. } => assert!(is_final, "{}", row.guarantee),
             GuaranteeResult::Violated(violation) => {
-                panic!("{}: {}", row.promise, violation.sentence)
+                panic!("{}: {}", row.guarantee, violation.sentence)
             }
         }
     }

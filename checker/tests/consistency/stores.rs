@@ -266,11 +266,11 @@ fn violations(siblings: bool, bug: Bug, skew: u64, clocks: Clocks) -> BTreeMap<G
         for row in check(&history(&ops, Some(end)), Guarantee::outside_hierarchy(), &options) {
             match row.finding {
                 GuaranteeResult::Violated(violation) => {
-                    violations.entry(row.promise).or_insert((0, violation.sentence)).0 += 1;
+                    violations.entry(row.guarantee).or_insert((0, violation.sentence)).0 += 1;
                 }
                 GuaranteeResult::Held { .. } => {}
                 GuaranteeResult::Unknown { why } => {
-                    panic!("seed {seed}: {} is unknown: {why}", row.promise)
+                    panic!("seed {seed}: {} is unknown: {why}", row.guarantee)
                 }
             }
         }

@@ -238,7 +238,7 @@ fn a_healthy_key_does_not_hide_a_lost_append() {
                     GuaranteeResult::Unknown { why } if *result == a => {
                         assert!(why.contains("not to a string"), "{why}");
                     }
-                    other => panic!("{}: {other:?} for {ops:?}", row.promise),
+                    other => panic!("{}: {other:?} for {ops:?}", row.guarantee),
                 }
             }
         }

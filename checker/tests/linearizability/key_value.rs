@@ -203,7 +203,7 @@ fn an_indeterminate_cas_from_a_value_that_was_never_written_explains_no_read() {
         for (before, after) in without_cas.iter().zip(check(&ops)) {
             if matches!(before.finding, GuaranteeResult::Violated(_)) {
                 let holds = matches!(after.finding, GuaranteeResult::Held { .. });
-                assert!(!holds, "{}, seed {seed}: {ops:?}", after.promise);
+                assert!(!holds, "{}, seed {seed}: {ops:?}", after.guarantee);
                 violations += 1;
             }
         }

@@ -1,5 +1,6 @@
 //! Converts stored files to the current format. No other module knows the names or shapes of
-//! earlier releases, except the converter of node data in `rashomon-stores`.
+//! earlier releases, except the converter of node data in `rashomon-stores`, and the second spellings
+//! of function names in `rashomon-nemesis`, which only a binary's symbols can resolve.
 //!
 //! A stored file has a [`FormatNumber`], and is upgraded once, where it is opened. Formats 1 to 8,
 //! up to release 0.7.0, recorded no number, and nor do the files that users write. So the functions

@@ -4,17 +4,24 @@
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Command};
 
-/// Options that a simulation ignores with a warning, because a release accepted them.
-const IGNORED_IN_SIMULATION: [&str; 2] = ["retries", "keep_valid"];
+/// The options that only a run on real processes uses.
+const FOR_PROCESSES: [&str; 8] = [
+    "client",
+    "no_confine",
+    "config",
+    "binary",
+    "memory_limit",
+    "timeout",
+    "retries",
+    "keep_valid",
+];
 
 /// Returns why `option` does not apply to `command`, if it does not.
 fn why_not(command: &str, has_sim_flag: bool, option: &Arg) -> Option<&'static str> {
     let id = option.get_id().as_str();
     let is_simulated = has_sim_flag || ["sim", "shrink"].contains(&command);
     let is_for_commands = ["commands", "command", "model", "unavailable"].contains(&id);
-    let is_for_processes = ["client", "no_confine", "config", "binary", "memory_limit", "timeout"]
-        .contains(&id)
-        || IGNORED_IN_SIMULATION.contains(&id);
+    let is_for_processes = FOR_PROCESSES.contains(&id);
     Some(match (command, id) {
         _ if is_simulated && (is_for_commands || is_for_processes) => "it needs real processes",
         ("test", "seeds") => "it has one --seed; use `rashomon campaign` for several",
@@ -62,11 +69,7 @@ pub(in crate::cli) fn check(command: &str, given: &[&Arg]) -> Result<(), String>
         let Some(why) = why_not(command, has_sim_flag, option) else { continue };
         let flag = option.get_long().unwrap_or(" COMMAND");
         let mode = if why_not(command, false, option).is_none() { " --sim" } else { "" };
-        let message = format!("--{flag} does not apply to `{command}{mode}`: {why}");
-        if !IGNORED_IN_SIMULATION.contains(&option.get_id().as_str()) {
-            return Err(message);
-        }
-        print_stderr!("warning: {message}");
+        return Err(format!("--{flag} does not apply to `{command}{mode}`: {why}"));
     }
     Ok(())
 }

@@ -416,7 +416,7 @@ impl GuaranteeCheck<'_> {
     /// Returns a row for each guarantee of `answer`, and one more if they do not hold together.
     fn rows_of(&self, answer: Answer, history: &History) -> Vec<Row> {
         let Answer { rows, together, uncheckable, .. } = answer;
-        let row = |result::Row { promise: guarantee, finding }| {
+        let row = |result::Row { guarantee, finding }| {
             let is_given = self.guarantees.others.contains(&guarantee);
             let row = Row::of(guarantee.as_str(), is_given, finding, history);
             match uncheckable.iter().find(|(other, _)| *other == guarantee) {

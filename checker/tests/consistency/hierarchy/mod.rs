@@ -72,7 +72,7 @@ fn compare_seed(seed: u64, max_ops: usize, tally: &mut Tally) {
     let options = Options::default();
     let rows = [check(&checked, &others, &options), check(&plain, &timed, &options)].concat();
     let findings: BTreeMap<Guarantee, GuaranteeResult> =
-        rows.into_iter().map(|row| (row.promise, row.finding)).collect();
+        rows.into_iter().map(|row| (row.guarantee, row.finding)).collect();
     for (model, finding) in &findings {
         let count = match finding {
             GuaranteeResult::Held { .. } => 0,

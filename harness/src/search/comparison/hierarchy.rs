@@ -291,7 +291,7 @@ fn vacuous_guarantees(Judged { results, history }: &Judged) -> Vec<&'static str>
         GuaranteeResult::Unknown { why } => [NOT_READ, NOT_READ_TWICE].contains(&why.as_str()),
         GuaranteeResult::Violated(_) => false,
     });
-    vacuous.map(|row| row.promise.as_str()).collect()
+    vacuous.map(|row| row.guarantee.as_str()).collect()
 }
 
 impl GuaranteeSummary {

@@ -11,7 +11,7 @@ export function readNodes({ nodes, faults, leaders, clocks = {} }) {
     clock: clocks[name] ?? [],
     // The times of its log lines, and whether each is alarming.
     marks: [],
-    spells: faults.filter((fault) => fault.bit).flatMap((fault) =>
+    spells: faults.filter((fault) => fault.took_effect).flatMap((fault) =>
       fault.nodes
         .filter(([node]) => node === name)
         .map(([, condition, words]) => ({ fault, condition, words, from: fault.from, to: fault.to ?? Infinity })),

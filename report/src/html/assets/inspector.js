@@ -21,7 +21,7 @@ export function inspect(panel, state, i, act) {
 function faultsDuring({ ops, faults }, i) {
   const end = Math.max(ops.from[i], ops.to[i]);
   const active = faults.filter((fault) => fault.from <= end && ops.from[i] <= (fault.to ?? Infinity));
-  return active.map((fault) => `${fault.words}${fault.bit ? "" : " (no effect)"}`).join("; ");
+  return active.map((fault) => `${fault.words}${fault.took_effect ? "" : " (no effect)"}`).join("; ");
 }
 
 function definitions(rows) {
@@ -111,7 +111,7 @@ export function inspectFault(panel, state, fault, act) {
     ["Fault", `${fault.id}: ${fault.done || fault.kind}`],
     ["From", instant(fault.from, true, 1e6)],
     ["To", fault.to === null ? "the end" : `${instant(fault.to, true, 1e6)} (lasted ${duration(fault.to - fault.from, true)})`],
-    ["Effect", fault.bit ? fault.observed || "yes" : "none observed"],
+    ["Effect", fault.took_effect ? fault.observed || "yes" : "none observed"],
     ...fault.nodes.map(([node, , words]) => [node, words]),
   ];
   const list = element("dl", {});

@@ -46,7 +46,7 @@ export class Overview {
     c.fillStyle = palette.band;
     for (const fault of faults) {
       const from = column(fault.from);
-      c.globalAlpha = fault.bit ? 0.25 : 0.1;
+      c.globalAlpha = fault.took_effect ? 0.25 : 0.1;
       c.fillRect(view.left + from, 0, Math.max(1, column(fault.to ?? view.last) - from), HEIGHT);
     }
     c.globalAlpha = 1;

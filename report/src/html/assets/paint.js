@@ -54,10 +54,10 @@ function bands(c, { view, palette, layout, faults, fault: chosen }) {
     if (to < view.left || from > view.left + view.width) continue;
     const y = row * ROW;
     const width = Math.max(1, to - from);
-    c.globalAlpha = fault === chosen ? 0.3 : fault.bit ? 0.1 : 0.04;
+    c.globalAlpha = fault === chosen ? 0.3 : fault.took_effect ? 0.1 : 0.04;
     c.fillStyle = palette.band;
     c.fillRect(from, y, width, layout.bottom - y);
-    c.globalAlpha = fault.bit ? 0.45 : 0.15;
+    c.globalAlpha = fault.took_effect ? 0.45 : 0.15;
     c.fillStyle = palette.patterns[fault.pattern];
     c.fillRect(from, y, width, ROW - 2);
     c.globalAlpha = 1;

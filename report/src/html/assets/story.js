@@ -14,7 +14,7 @@ export function ofViolation({ shown, ops, lanes }, since = Infinity) {
 // From when the first fault began that stood at one of them.
 export function ofStory(state) {
   const begun = [...state.shown.keys()].map((i) => state.ops.from[i]);
-  const stood = state.faults.filter(({ bit, from, to }) => bit && begun.some((at) => from <= at && at <= (to ?? Infinity)));
+  const stood = state.faults.filter(({ took_effect, from, to }) => took_effect && begun.some((at) => from <= at && at <= (to ?? Infinity)));
   return ofViolation(state, Math.min(...stood.map((fault) => fault.from)));
 }
 

@@ -148,7 +148,7 @@ fn guarantee_cell(guarantee: &GuaranteeSummary, example_id: &str) -> Cell {
         Status::Held => ("held", Text::from(format!("held in {}/{all} runs", guarantee.held))),
         Status::Unknown => ("unsure", Text::from(status_words(guarantee))),
         Status::Violated => {
-            let class = if guarantee.given { "broken promised" } else { "broken" };
+            let class = if guarantee.given { "broken claimed" } else { "broken" };
             let status = status_words(guarantee);
             let words = format!("{status} in {}/{all} runs", guarantee.violated);
             (class, Text::link_to_section(example_id, words))

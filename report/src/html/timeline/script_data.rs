@@ -55,7 +55,7 @@ struct FaultData {
     words: String,
     done: String,
     observed: String,
-    bit: bool,
+    took_effect: bool,
     from: i64,
     to: Option<i64>,
     /// The nodes that the fault affected, each with its resulting condition and a description.
@@ -89,7 +89,7 @@ impl ScriptData {
             words: replace_unsafe_chars(&fault.sentence),
             done: replace_unsafe_chars(&fault.done_text()),
             observed: replace_unsafe_chars(&fault.observed),
-            bit: fault.took_effect,
+            took_effect: fault.took_effect,
             from: to_timeline_units(AxisUnit::Time, fault.from_ns),
             to: fault.to_ns.map(|to| to_timeline_units(AxisUnit::Time, to)),
             nodes: affected_nodes(fault, &nodes)

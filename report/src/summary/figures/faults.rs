@@ -18,7 +18,7 @@ use crate::document::text::Text;
 /// The faults of all runs.
 pub(in crate::summary) struct Faults {
     stores: Vec<StoreFaults>,
-    /// The number of faults that took effect, which every release logged.
+    /// The number of faults that took effect, also in the runs without measures.
     effective: usize,
     note_on_missing_measures: Option<Block>,
 }

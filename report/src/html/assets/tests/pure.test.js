@@ -228,8 +228,8 @@ test("a long list is counted alike from its buckets and one by one", () => {
 });
 
 test("nodes tell when they led and what was wrong", () => {
-  const cut = { id: 1, bit: true, from: 10, to: null, nodes: [["n1", "cut", "was cut off"]] };
-  const missed = { id: 2, bit: false, from: 10, to: 20, nodes: [["n2", "down", "was down"]] };
+  const cut = { id: 1, took_effect: true, from: 10, to: null, nodes: [["n1", "cut", "was cut off"]] };
+  const missed = { id: 2, took_effect: false, from: 10, to: 20, nodes: [["n2", "down", "was down"]] };
   const leaders = [{ at: 0, node: "n1", term: 1 }, { at: 12, node: "n2", term: 2 }];
   const [one, two] = readNodes({ nodes: ["n1", "n2"], faults: [cut, missed], leaders });
   assert.deepEqual(one.leads, [{ from: 0, to: 12, term: 1 }]);
