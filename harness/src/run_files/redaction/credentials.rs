@@ -13,7 +13,9 @@ use rashomon_checker::internal::common::sort;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use super::recognition::{credentials_in, credentials_in_command, is_literal, is_secret};
+use super::recognition::{
+    credentials_in, credentials_in_command, is_literal, is_secret, is_secret_number,
+};
 use super::secret::{MIN_BYTES, MIN_WORD_BYTES, Secret};
 use crate::text::text_file;
 
@@ -55,12 +57,22 @@ pub fn is_withheld(name: &str) -> bool {
 /// Returns the `value` that the command line gives to the setting `name`, without its credentials.
 /// `file` is the text of the store file.
 pub fn withhold_from_setting(name: &str, value: &str, file: &str) -> String {
-    if DeTable::parse(file).is_ok_and(|document| is_varied(document.get_ref(), name)) {
+    let document = DeTable::parse(file).map(Spanned::into_inner).unwrap_or_default();
+    if is_varied(&document, name) {
         return value.to_owned();
     }
+    // A number such as a version may equal a variable by chance, and a recorded text cannot have one.
+    let placeholder = format!("{{{name}}}");
+    let records = |string: &FileString<'_>| {
+        is_recorded(&document, &string.keys) && string.value.contains(&placeholder)
+    };
+    let is_ordinary =
+        !value.contains(char::is_alphabetic) || strings_of(&document).iter().any(records);
     // If the shell has inserted a variable, a repeated run can use that too.
     let is_source = |(variable, text): &(String, String)| {
-        text == value && (is_secret(name, text) || Secret::is_hidden_in_messages(variable, text))
+        let is_hidden = is_secret(variable, text) || !is_ordinary;
+        let is_hidden = is_hidden && Secret::is_hidden_in_messages(variable, text);
+        text == value && (is_secret(name, text) || is_hidden)
     };
     let mut inherited = std::env::vars_os().filter_map(|(variable, text)| {
         Some((variable.into_string().ok()?, text.into_string().ok()?))
@@ -92,25 +104,23 @@ fn is_varied(document: &DeTable<'_>, name: &str) -> bool {
     document.get("vary").is_some_and(|vary| vary.get_ref().get(name).is_some())
 }
 
+/// Returns whether runs record the string at `keys`, which therefore cannot have variables.
+fn is_recorded(document: &DeTable<'_>, keys: &[&str]) -> bool {
+    match keys {
+        ["name"] | ["vary", ..] | ["workloads", _, "operations", ..] => true,
+        ["settings", name] => is_varied(document, name),
+        _ => false,
+    }
+}
+
 /// Adds each credential to `variables`, unless it is there. Invalid TOML is left for its reader to report.
 fn replace_in_file(text: &str, variables: &mut Variables) -> String {
     let Ok(document) = DeTable::parse(text) else { return text.to_owned() };
-    let mut strings = Vec::new();
-    for (key, value) in document.get_ref() {
-        collect_strings(vec![key.get_ref()], value, &mut strings);
-    }
-    sort::by(&mut strings, |string| string.span.start);
     let (mut replaced, mut end) = (String::new(), 0);
-    for FileString { keys, span, value } in strings {
+    for FileString { keys, span, value } in strings_of(document.get_ref()) {
         replaced += &replace_in_comments(&text[end..span.start]);
         end = span.end;
-        let is_recorded = match keys[..] {
-            // Runs record these texts, so they cannot have variables.
-            ["name"] | ["vary", ..] | ["workloads", _, "operations", ..] => true,
-            ["settings", name] => is_varied(document.get_ref(), name),
-            _ => false,
-        };
-        let new_value = match is_recorded {
+        let new_value = match is_recorded(document.get_ref(), &keys) {
             true => value.to_owned(),
             false => replace_in_string(FILE_PREFIX, &keys, value, variables),
         };
@@ -119,8 +129,8 @@ fn replace_in_file(text: &str, variables: &mut Variables) -> String {
     replaced + &replace_in_comments(&text[end..])
 }
 
-/// Replaces the credentials in the comments of `toml`, which has no strings outside them. A comment
-/// is often a line that was in use. Nothing needs its variables, so they are not remembered.
+/// Replaces the credentials in comments. `toml` is the text between two strings, so `#` starts one. A
+/// comment is often a line that was in use. Nothing needs its variables, so they are not remembered.
 fn replace_in_comments(toml: &str) -> String {
     let mut replaced = String::new();
     for line in toml.split_inclusive('\n') {
@@ -139,12 +149,22 @@ fn replace_in_comments(toml: &str) -> String {
     replaced
 }
 
-/// A string in a TOML file, or the number of a setting.
+/// A string in a TOML file, or the secret number of a setting.
 struct FileString<'a> {
     keys: Vec<&'a str>,
     /// The place of its source, with the quotes.
     span: Range<usize>,
     value: &'a str,
+}
+
+/// Returns the strings of `document`, in the order of its text.
+fn strings_of<'a>(document: &'a DeTable<'_>) -> Vec<FileString<'a>> {
+    let mut strings = Vec::new();
+    for (key, value) in document {
+        collect_strings(vec![key.get_ref()], value, &mut strings);
+    }
+    sort::by(&mut strings, |string| string.span.start);
+    strings
 }
 
 fn collect_strings<'a>(
@@ -156,8 +176,14 @@ fn collect_strings<'a>(
         DeValue::String(string) => {
             strings.push(FileString { keys, span: value.span(), value: string });
         }
-        DeValue::Integer(number) if matches!(keys[..], ["settings", _]) => {
-            strings.push(FileString { keys, span: value.span(), value: number.as_str() });
+        DeValue::Integer(number) => {
+            let digits = number.as_str();
+            if let [.., "settings", name] = keys[..]
+                && number.radix() == 10
+                && is_secret_number(name, digits)
+            {
+                strings.push(FileString { keys, span: value.span(), value: digits });
+            }
         }
         DeValue::Array(items) => {
             items.iter().for_each(|item| collect_strings(keys.clone(), item, strings));
@@ -252,7 +278,8 @@ start = "db # --nodes 3" # or use db://app:zq-2@db
 ## admin_password = "zq-3"
 # headers.Authorization = "Bearer zq-4"
 # The key is a number.
-settings = { pin = 482913, limit = 482914 }
+# settings.pin = 482913
+settings = { pin = 482913, max_key = 482914 }
 "#;
         let replaced = replace_in_file(text, &mut Variables::new());
         assert!(!replaced.contains("zq-") && !replaced.contains("482913"), "{replaced}");
@@ -261,7 +288,7 @@ settings = { pin = 482913, limit = 482914 }
         let file: toml::Table = replaced.parse().unwrap();
         assert_eq!(file["start"].as_str(), Some("db # --nodes 3"));
         assert_eq!(file["settings"]["pin"].as_str(), Some("{env:RASHOMON_SECRET_PIN}"));
-        assert_eq!(file["settings"]["limit"].as_integer(), Some(482_914));
+        assert_eq!(file["settings"]["max_key"].as_integer(), Some(482_914));
     }
 
     #[test]

@@ -64,6 +64,12 @@ pub fn is_secret(name: &str, value: &str) -> bool {
         || SECRET_QUALIFIERS.contains(&&*word) && is_secret(before, value)
 }
 
+/// Returns whether the number `digits` of the setting `name` is a secret. In a test, a numeric key or
+/// token is the store's.
+pub(super) fn is_secret_number(name: &str, digits: &str) -> bool {
+    is_secret(name, digits) && !matches!(&*split_last_word(name).1, "key" | "token")
+}
+
 /// Returns the last word of `name` in lower case, without a number, and the text before it.
 fn split_last_word(name: &str) -> (&str, String) {
     let unnumbered = name.trim_end_matches(|last: char| !last.is_alphabetic());
@@ -170,15 +176,17 @@ pub(super) fn credentials_in_command(command: &str) -> impl Iterator<Item = &str
     });
     static LOGIN: LazyLock<Regex> = LazyLock::new(|| {
         // These short options mean other things to other programs.
-        let curl = r#"\bcurl\b[^;|\n]* (?:-u|--user)[ =]*["']?[^\s:]*:"#;
-        let redis = r#"\b(?:redis|valkey)-cli\b[^;|\n]* (?:-a|--pass) +["']?"#;
+        let same_command = r"(?:[^;|&\n]|&[^&\s])*?";
+        let curl = format!(r#"\bcurl\b{same_command} (?:-u|--user)[ =]*["']?[^\s:]*:"#);
+        let redis = format!(r#"\b(?:redis|valkey)-cli\b{same_command} (?:-a|--pass) +["']?"#);
         Regex::new(&format!("(?:{curl}|{redis}){VALUE}")).expect("the pattern is valid")
     });
     static FIELD: LazyLock<Regex> = LazyLock::new(|| {
         let name = format!(r"[\w-]*(?i-u:{}|api[-_]key|token)", PASSWORD_ENDINGS.join("|"));
-        Regex::new(&format!(r#""{name}" *: *"([^"\\]+)""#)).expect("the pattern is valid")
+        Regex::new(&format!(r#""({name})" *: *"([^"\\]+)""#)).expect("the pattern is valid")
     });
-    let in_options = OPTION.captures_iter(command).filter_map(|found| {
+    let named = OPTION.captures_iter(command).chain(FIELD.captures_iter(command));
+    let named = named.filter_map(|found| {
         let (_, [name, value]) = found.extract();
         // A cluster's token only names it.
         let name = name.to_ascii_lowercase().replace(['-', '_'], "");
@@ -188,9 +196,8 @@ pub(super) fn credentials_in_command(command: &str) -> impl Iterator<Item = &str
         let (_, [name, value]) = found.extract();
         is_secret(name, value).then_some(value)
     });
-    let others = LOGIN.captures_iter(command).chain(FIELD.captures_iter(command));
-    let others = others.map(|found| found.extract::<1>().1[0]);
-    in_options.chain(in_headers).chain(others).filter(|value| is_literal(value) && !is_path(value))
+    let in_logins = LOGIN.captures_iter(command).map(|found| found.extract::<1>().1[0]);
+    named.chain(in_headers).chain(in_logins).filter(|value| is_literal(value) && !is_path(value))
 }
 
 /// Returns whether `value` is spelt out, and is more than a switch. A placeholder or a shell's
@@ -290,9 +297,16 @@ mod tests {
         ] {
             assert_eq!(Vec::from_iter(credentials_in_command(command)), ["made-up"], "{command}");
         }
-        let command = "db --initial-cluster-token first --tls-key node.key --password {password} \
-                       -u 1000:1000 -a address";
-        assert_eq!(credentials_in_command(command).next(), None);
+        for command in [
+            "db --initial-cluster-token first --tls-key node.key --password {password}",
+            "curl db/?a=1&b=2 && docker run -u 1000:1000",
+            "redis-cli save && cp -a dump.rdb saved",
+            r#"{"initial-cluster-token": "first"}"#,
+        ] {
+            assert_eq!(credentials_in_command(command).next(), None, "{command}");
+        }
+        let twice = "curl -u app:first db && curl db/?a=1&b=2 -u app:second";
+        assert_eq!(credentials_in_command(twice).collect::<Vec<_>>(), ["first", "second"]);
     }
 
     #[test]
