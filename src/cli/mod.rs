@@ -329,17 +329,20 @@ fn parse_arguments(words: impl Iterator<Item = OsString>) -> Result<Arguments, c
     arguments_of(&matches)
 }
 
-/// Returns the value of `--junit` on a command line that could not be parsed.
+/// Returns the JUnit file of a command line that could not be parsed, or of its campaign file.
 fn named_junit_file(words: impl Iterator<Item = OsString>) -> Option<PathBuf> {
-    let mut words = words.take_while(|word| word != "--");
-    while let Some(word) = words.next() {
+    let words: Vec<OsString> = words.take_while(|word| word != "--").collect();
+    for (index, word) in words.iter().enumerate() {
         if word == "--junit" {
-            return words.next().map(PathBuf::from);
+            return words.get(index + 1).map(PathBuf::from);
         } else if let Some(path) = word.to_str().and_then(|word| word.strip_prefix("--junit=")) {
             return Some(path.into());
         }
     }
-    None
+    let arguments = words.iter().skip_while(|word| *word != "campaign").map(PathBuf::from);
+    let mut files =
+        arguments.filter(|path| path.extension().is_some_and(|extension| extension == "toml"));
+    files.find_map(|file| campaign::config_file::junit_file(&file))
 }
 
 /// Returns whether a subcommand's `--version` is followed by a word that is not an option.

@@ -3,7 +3,7 @@
 //! stands for the words after `--`.
 
 use std::ffi::OsString;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use clap::Arg;
 use rashomon_campaign::internal::options;
@@ -82,6 +82,13 @@ pub(in crate::cli) fn add_options(
     }
     line.splice(end..end, words);
     Ok(())
+}
+
+/// Returns the JUnit file that `file` names, even if its other options are invalid.
+pub(in crate::cli) fn junit_file(file: &Path) -> Option<PathBuf> {
+    let text = text_file::read(file).ok()?;
+    let (table, _errors) = DeTable::parse_recoverable(&text);
+    table.get_ref().get("junit")?.get_ref().as_str().map(PathBuf::from)
 }
 
 /// Returns the words of `command`, unless it is blank or is neither a string nor a list of strings.

@@ -86,10 +86,12 @@ fn a_passing_junit_file_does_not_survive_a_usage_error() {
     let Some(machine) = machine_after_a_pass() else { return };
     let passing = machine.read("junit.xml");
     machine.write("campaign.toml", "seeds =");
+    machine.write("nightly.toml", "junit = 'junit.xml'\nnodes = 'many'");
     for arguments in [
         "test --nodes many --junit junit.xml",
         "test --junit=junit.xml --store missing.toml",
         "campaign campaign.toml --junit junit.xml",
+        "campaign nightly.toml",
     ] {
         machine.write("junit.xml", &passing);
         assert_exits(&machine.run("", arguments), &[2]);
