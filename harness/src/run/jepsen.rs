@@ -4,6 +4,11 @@
 //! record which operation heals which fault, so this module pairs them by name: `start` and `stop`,
 //! `kill` and `restart`, `quorum-pause` and `quorum-resume`. An operation with no counterpart, such
 //! as a leadership transfer, is drawn until it completes, although its effect may last longer.
+//!
+//! `start` begins a fault in some tests, and starts a node in others. The other operations of the
+//! history show which it is.
+
+use std::collections::BTreeSet;
 
 use rashomon_checker::internal::history::event::{Event, Process};
 
@@ -27,25 +32,34 @@ const LASTING_FAULT_WORDS: [&str; 11] = [
     "skew",
 ];
 const OBSERVED: &str = "reported by the Jepsen nemesis";
+const OBSERVED_STOP: &str = "stopped by the Jepsen nemesis";
 
 /// Returns the faults in the nemesis events, in order of their start.
 pub(crate) fn faults(events: &[Event]) -> Vec<FaultSpan> {
     let is_nemesis =
         |event: &&Event| matches!(&event.process, Process::Named(it) if &**it == "nemesis");
     let mut events = events.iter().filter(is_nemesis).peekable();
+    let mut seen = BTreeSet::new();
+    let names: Vec<&str> =
+        events.clone().map(|event| &*event.f).filter(|name| seen.insert(*name)).collect();
     let mut spans: Vec<FaultSpan> = Vec::new();
     let mut open: Vec<usize> = Vec::new();
     while let Some(asked) = events.next() {
         let done = events.next_if(|done| done.f == asked.f).unwrap_or(asked);
-        let healed = open.extract_if(.., |span| heals_fault(&asked.f, &spans[*span].kind));
-        let healed = Vec::from_iter(healed);
+        let service = |verb| asked.f.strip_prefix(verb).filter(|it| is_service(it, &names));
+        let (started, stopped) = (service("start"), service("stop"));
+        let heals = |fault: &str| {
+            let restarts = started.is_some() && fault.strip_prefix("stop") == started;
+            restarts || (stopped.is_none() && heals_fault(&asked.f, fault))
+        };
+        let healed: Vec<usize> = open.extract_if(.., |span| heals(&spans[*span].kind)).collect();
         healed.iter().for_each(|&span| spans[span].to_ns = done.time);
         // A generator may begin by healing, and `check-clock-offsets` only measures.
         let is_harmless = |word| matches!(word, "check" | "heal" | "resume");
-        if !healed.is_empty() || name_words(&asked.f).any(is_harmless) {
+        if !healed.is_empty() || started.is_some() || name_words(&asked.f).any(is_harmless) {
             continue;
         }
-        let lasts = lasts(&asked.f);
+        let lasts = stopped.is_some() || lasts(&asked.f);
         if lasts {
             open.push(spans.len());
         }
@@ -60,11 +74,25 @@ pub(crate) fn faults(events: &[Event]) -> Vec<FaultSpan> {
             to_ns: if lasts { None } else { done.time },
             took_effect: true,
             took_effect_ns: None,
-            observed: OBSERVED.into(),
+            observed: if stopped.is_some() { OBSERVED_STOP } else { OBSERVED }.into(),
             unscheduled: false,
         });
     }
     spans
+}
+
+/// Returns whether `start` followed by `suffix`, such as `-tserver`, starts a process and not a fault.
+/// `names` are those of all nemesis operations, in order of their first use.
+fn is_service(suffix: &str, names: &[&str]) -> bool {
+    let first = |verb| names.iter().position(|name| name.strip_prefix(verb) == Some(suffix));
+    if suffix.is_empty() {
+        let kills = |name: &&str| name_words(name).any(|word| matches!(word, "kill" | "crash"));
+        return first("stop").is_none() && names.iter().any(kills);
+    }
+    let is_fault = |word| LASTING_FAULT_WORDS.contains(&word) || matches!(word, "packet" | "clock");
+    let is_stopped_first = first("stop").is_some_and(|stop| Some(stop) < first("start"));
+    let is_killed = first("kill").or(first("crash")).is_some();
+    is_killed || (is_stopped_first && !name_words(suffix).any(is_fault))
 }
 
 /// Returns whether `fault` is a Jepsen operation whose name does not say how long its effect lasts.
@@ -144,6 +172,23 @@ mod tests {
             assert!(is_unrecognised(&faults_of(&[(unknown, 10)])[0]), "{unknown}");
         }
         assert_eq!(faults_of(&[("check-clock-offsets", 10), ("resume", 20)]).len(), 0);
+    }
+
+    #[test]
+    fn starting_a_process_is_never_a_fault() {
+        for (stop, start) in [
+            ("kill", "start"),
+            ("kill-primary", "start"),
+            ("kill-tserver", "start-tserver"),
+            ("stop-tserver", "start-tserver"),
+        ] {
+            let faults = faults_of(&[(stop, 10), (start, 20), (start, 30), (stop, 40)]);
+            let spans: Vec<_> = faults.iter().map(|it| (&*it.kind, it.from_ns, it.to_ns)).collect();
+            assert_eq!(spans, [(stop, 10, Some(21)), (stop, 40, None)]);
+            assert!(!faults.iter().any(is_unrecognised), "{stop}");
+        }
+        let healed_first = [("stop-partition", 10), ("start-partition", 20)];
+        assert_eq!(faults_of(&healed_first).last().unwrap().kind, "start-partition");
     }
 
     #[test]
