@@ -591,7 +591,7 @@ fn describe_dependency(
 ) -> (Dependency, String) {
     let (from, to) = (format!("T{}", from + 1), format!("T{}", to + 1));
     let key = |version: u32| key_name(indexed.history, indexed.key[version as usize]);
-    let read = |version: u32| abbreviate_value(&value_of_version(indexed, version));
+    let read = |node: u32, version: u32| abbreviate_value(&value_read(indexed, node, version));
     let written = |version: u32| last_written_value(indexed, version).to_string();
     let reads = |name: &str, node: u32, version: u32| {
         let by_predicate = is_read_only_by_predicate(indexed, node, version);
@@ -599,7 +599,8 @@ fn describe_dependency(
     };
     match hop.why {
         EdgeReason::Read(version) => {
-            let (reads, key, read) = (reads(&to, hop.to, version), key(version), read(version));
+            let (key, read) = (key(version), read(hop.to, version));
+            let reads = reads(&to, hop.to, version);
             let text = format!("{reads} {key} = {read}, written by {from}");
             (Dependency::Wr, text)
         }
@@ -608,7 +609,7 @@ fn describe_dependency(
             (Dependency::Ww, format!("{from} wrote {first} to {key} before {to} wrote {second}"))
         }
         EdgeReason::AntiDependency { old, new } => {
-            let (key, read, written) = (key(old), read(old), written(new));
+            let (key, read, written) = (key(old), read(hop.from, old), written(new));
             let reads = reads(&from, hop.from, old);
             (Dependency::Rw, format!("{reads} {key} = {read}, missing {to}'s write of {written}"))
         }
@@ -630,6 +631,20 @@ fn is_read_only_by_predicate(indexed: &IndexedHistory<'_>, node: u32, version: u
         && reads.all(|op| {
             op.kind == OpKind::ReadKey && history.key_reads[op.datum as usize].predicate.is_some()
         })
+}
+
+/// Returns the value that transaction `node` got when it read `version`. A list ends with the
+/// transaction's own earlier appends.
+fn value_read(indexed: &IndexedHistory<'_>, node: u32, version: u32) -> Value {
+    let (history, key) = (indexed.history, indexed.key[version as usize]);
+    let ops = history.ops_of(indexed.txns[node as usize]).iter().filter(|op| op.key == key);
+    let own = ops.take_while(|op| op.kind == OpKind::Append);
+    let own: Vec<Value> = own.map(|op| history.data.value(op.datum)).collect();
+    let stored = value_of_version(indexed, version);
+    if own.is_empty() {
+        return stored;
+    }
+    Value::list(stored.as_list().unwrap_or_default().iter().cloned().chain(own))
 }
 
 /// Returns the value that a read of `version` returns.

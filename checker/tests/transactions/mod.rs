@@ -271,6 +271,17 @@ fn a_cycle_shows_its_transactions_and_the_values_between_them() {
 }
 
 #[test]
+fn a_cycle_quotes_a_read_with_the_appends_of_its_own_transaction() {
+    let text = "\
+{:process 0, :type :invoke, :f :txn, :value [[:append :x 25]]}
+{:process 0, :type :ok, :f :txn, :value [[:append :x 25]]}
+{:process 1, :type :invoke, :f :txn, :value [[:append :x 30] [:r :x nil]]}
+{:process 1, :type :ok, :f :txn, :value [[:append :x 30] [:r :x [30]]]}";
+    let shown = check_and_verify(text).first_violation().expect("a violation").to_string();
+    assert!(shown.contains(" read x = [30], missing T"), "{shown}");
+}
+
+#[test]
 fn a_lost_append_names_its_element_and_writer() {
     let lost = check_and_verify(&sequential(&[
         "append x 1",
