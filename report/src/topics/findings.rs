@@ -30,7 +30,6 @@ pub(super) const TOPICS: &[Topic] = topics! {
     "revision-went-back":
         "A violation: an etcd node reported a lower revision than it had reported before."
     "membership-unknown": "A reason to doubt a run: the cluster's members could not be determined."
-    "log-patterns": "A reason to doubt a run: a node's log could not be searched completely."
     "unrecognised-exit":
         "A node exited after an injected error, and that may or may not be deliberate."
     "stored-violation": "A repeated simulation no longer shows the violation that was stored."

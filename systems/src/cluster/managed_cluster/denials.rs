@@ -116,11 +116,13 @@ impl DeniedWrites {
     pub(super) fn check(&self) -> Option<Finding> {
         let mut first = None;
         for log in self.0.lock().unwrap_or_else(PoisonError::into_inner).iter_mut() {
-            let text = reveal_words(log.cursor.read_new(&log.path).0);
-            let text = String::from_utf8_lossy(&text);
-            if let Some(denial) = describe_denied_write(&text, &log.working_directory) {
-                log.has_denial = true;
-                first.get_or_insert(format!("{} was denied a write: {denial}", log.node));
+            for (_, text) in log.cursor.read_new(&log.path) {
+                let text = reveal_words(text);
+                let text = String::from_utf8_lossy(&text);
+                if let Some(denial) = describe_denied_write(&text, &log.working_directory) {
+                    log.has_denial = true;
+                    first.get_or_insert(format!("{} was denied a write: {denial}", log.node));
+                }
             }
         }
         first.map(|message| Finding::new(FindingKind::RunFailed, message))

@@ -8,7 +8,7 @@ use std::time::Instant;
 use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 use rashomon_harness::internal::run_files::redaction::{redact, reveal_words};
 
-/// Maximum number of bytes that are read from a log at once. Older output is skipped.
+/// Maximum number of bytes that are read from a log at once.
 const READ_LIMIT: u64 = 4 << 20;
 /// Number of bytes at the end of a log that are searched for the line of an expected exit, and on
 /// each side of a line for its context.
@@ -61,26 +61,27 @@ pub(crate) struct LogCursor {
 }
 
 impl LogCursor {
-    /// Returns the lines written since the last call, and the number of bytes skipped before them.
-    /// An unterminated line is returned once the log has stopped growing.
-    pub(crate) fn read_new(&mut self, log: &Path) -> (Vec<u8>, u64) {
+    /// Returns the lines written since the last call, in pieces of at most [`READ_LIMIT`] bytes, each
+    /// with its offset. An unterminated line is returned once the log has stopped growing.
+    pub(crate) fn read_new(&mut self, log: &Path) -> impl Iterator<Item = (u64, Vec<u8>)> {
         let length = file_length(log);
         if length < self.length {
             // The node has truncated its log.
             self.offset = 0;
         }
-        let start = self.offset.max(length.saturating_sub(READ_LIMIT));
-        let (mut text, skipped) = (read(log, start, length), start - self.offset);
-        if length != self.length {
-            text.truncate(text.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1));
-        }
-        (self.offset, self.length) = (start + text.len() as u64, length);
-        (text, skipped)
-    }
-
-    /// Returns the offset of the first byte that was not returned yet.
-    pub(super) fn offset(&self) -> u64 {
-        self.offset
+        let is_growing = std::mem::replace(&mut self.length, length) != length;
+        std::iter::from_fn(move || {
+            let start = self.offset;
+            let end = length.min(start + READ_LIMIT);
+            let mut text = read(log, start, end);
+            match text.iter().rposition(|byte| *byte == b'\n') {
+                Some(newline) if is_growing || end < length => text.truncate(newline + 1),
+                None if is_growing && end == length => text.clear(),
+                _ => {}
+            }
+            self.offset += text.len() as u64;
+            (!text.is_empty()).then_some((start, text))
+        })
     }
 
     /// Moves to the end of the log without reading it.
@@ -126,6 +127,12 @@ pub(super) fn around(log: &Path, offset: u64, since: u64) -> (Vec<u8>, usize) {
 pub(super) fn start_of_same_line(text: &[u8], lines: &[u8]) -> usize {
     let count = lines.iter().filter(|byte| **byte == b'\n').count();
     text.split_inclusive(|byte| *byte == b'\n').take(count).map(<[u8]>::len).sum()
+}
+
+/// Returns the first line of `text` without its hexadecimal digits, which hold times and IDs.
+pub(super) fn line_without_digits(text: &[u8]) -> Vec<u8> {
+    let line = text.iter().copied().take_while(|byte| *byte != b'\n');
+    line.filter(|byte| !byte.is_ascii_hexdigit()).collect()
 }
 
 /// Returns the bytes of a log file from `start` to `end`, or nothing if the file cannot be read.
@@ -189,17 +196,20 @@ mod tests {
     }
 
     #[test]
-    fn the_cursor_returns_each_complete_line_once_and_skips_excess_output() {
+    fn the_cursor_returns_each_complete_line_once() {
         let (mut log, mut cursor) = (tempfile::NamedTempFile::new().unwrap(), LogCursor::default());
-        let mut after = |text: &[u8]| {
+        let mut after = |text: &[u8]| -> Vec<Vec<u8>> {
             log.write_all(text).unwrap();
-            cursor.read_new(log.path())
+            cursor.read_new(log.path()).map(|(_, piece)| piece).collect()
         };
-        assert_eq!(after(b"one\npan"), (b"one\n".to_vec(), 0));
-        assert_eq!(after(b"ic\nlast"), (b"panic\n".to_vec(), 0));
-        assert_eq!(after(b""), (b"last".to_vec(), 0));
-        assert_eq!(after(b""), (Vec::new(), 0));
-        let (text, skipped) = after(&b"x\n".repeat(READ_LIMIT as usize));
-        assert_eq!((text.len() as u64, skipped), (READ_LIMIT, READ_LIMIT));
+        assert_eq!(after(b"one\npan"), [b"one\n"]);
+        assert_eq!(after(b"ic\nlast"), [b"panic\n"]);
+        assert_eq!(after(b""), [b"last"]);
+        assert_eq!(after(b""), [b""; 0]);
+        let lines = b"xy\n".repeat(READ_LIMIT as usize / 2);
+        let pieces = after(&lines);
+        assert!(pieces.len() == 2 && pieces[0].ends_with(b"\n") && pieces.concat() == lines);
+        let long_line = [vec![b'x'; READ_LIMIT as usize], b"y\n".to_vec()];
+        assert!(after(&long_line.concat()) == long_line);
     }
 }

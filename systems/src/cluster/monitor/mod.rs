@@ -462,6 +462,19 @@ mod tests {
     }
 
     #[test]
+    fn a_log_pattern_is_found_anywhere_in_a_burst_of_output() {
+        let dump = format!("{}\n", "x".repeat(1023)).repeat(5 << 10);
+        for (before, after) in [("", &*dump), (&*dump, ""), (&*dump, &*dump)] {
+            let mut log = tempfile::NamedTempFile::new().unwrap();
+            let monitor = Monitor::new(Rules::with_patterns(&["^panic"]));
+            monitor.watch(N1, log.path().to_owned(), None);
+            write!(log, "{before}panic: one\n{after}").unwrap();
+            let expected = "n1 logged a line that matches `^panic`: panic: one";
+            assert_eq!(messages(&monitor, &[]), [expected]);
+        }
+    }
+
+    #[test]
     fn a_daemonised_server_counts_as_crashed_when_its_port_closes() {
         let server = TcpListener::bind("127.0.0.1:0").unwrap();
         let monitor = Monitor::new(Rules { may_detach: true, ..Rules::default() });

@@ -1,6 +1,6 @@
 //! Checks the log and the exits of one node.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
 use std::net::{SocketAddr, TcpStream};
 use std::path::PathBuf;
@@ -26,8 +26,9 @@ const OOM_KILL_WINDOW: Duration = Duration::from_secs(10);
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(20);
 /// Maximum number of different excused exits, and of unrecognised ones, that are recorded for a node.
 const MAX_RECORDED_EXITS: usize = 10;
-/// Maximum number of matches of a log pattern that are examined in one check.
-const MAX_MATCHES_PER_CHECK: usize = 8;
+/// Maximum number of matching lines that are examined in one check, among those that differ only in
+/// their hexadecimal digits. A full disk can cause thousands.
+const MAX_SIMILAR_MATCHES: usize = 8;
 
 #[derive(Debug, Default)]
 pub(super) struct WatchedNode {
@@ -46,7 +47,6 @@ pub(super) struct WatchedNode {
     excused_exits: BTreeSet<String>,
     /// The same for the exits that were not recognised.
     unrecognised_exits: BTreeSet<String>,
-    has_flooded: bool,
     /// The latest result of [`oom_kills`], and the time at which it was seen to rise.
     oom_kills: (u64, Option<Instant>),
     /// The exit status of the node's start command, if that command exited but left the server
@@ -108,11 +108,7 @@ impl WatchedNode {
         if !rules.expects_any_exit(conditions) {
             self.fault_offset = log::file_length(&self.log);
         }
-        if rules.log_patterns.is_empty() || conditions.contains(&FaultCondition::PowerLoss) {
-            self.cursor.skip_to_end(&self.log);
-        } else {
-            found.extend(self.search_log(node, rules, conditions));
-        }
+        found.extend(self.search_log(node, rules, conditions));
         if let Some(status) = exit.or(self.detached)
             && !self.has_detached(status, rules)
             && let Some(mut finding) = self.check_exit(node, status, rules, conditions, outages)
@@ -132,32 +128,40 @@ impl WatchedNode {
         rules: &Rules,
         conditions: &[FaultCondition],
     ) -> Vec<Finding> {
-        let (text, skipped) = self.cursor.read_new(&self.log);
-        let mut findings = Vec::new();
-        if skipped > 0 && !std::mem::replace(&mut self.has_flooded, true) {
-            let message = format!(
-                "{node} logs too fast: parts of its log were not searched for signs of bugs"
-            );
-            let mut finding = Finding::new(FindingKind::Undecided, message).named("log-patterns");
-            finding.waived = true;
-            findings.push(finding);
+        let is_finished = self.matched.len() == rules.log_patterns.len();
+        if is_finished || conditions.contains(&FaultCondition::PowerLoss) {
+            self.cursor.skip_to_end(&self.log);
+            return Vec::new();
         }
-        let text_offset = self.cursor.offset() - text.len() as u64;
-        let revealed = reveal_words(text.clone());
-        for (index, pattern) in rules.log_patterns.iter().enumerate() {
-            if self.matched.contains(&index) {
-                continue;
-            }
-            for offset in pattern.find_lines(&revealed).take(MAX_MATCHES_PER_CHECK) {
-                let offset =
-                    text_offset + log::start_of_same_line(&text, &revealed[..offset]) as u64;
-                let (context, at) = log::around(&self.log, offset, self.start_offset);
-                let line = MatchedLine::at(&context, at, pattern);
-                let judgement = rules.judge_log_line(&line, conditions, &context);
-                if judgement != Judgement::Expected {
-                    self.matched.insert(index);
-                    findings.push(apply_waiver(line.into_finding(node, pattern), judgement));
-                    break;
+        let mut findings = Vec::new();
+        let mut examined: BTreeMap<(usize, Vec<u8>), usize> = BTreeMap::new();
+        for (text_offset, text) in self.cursor.read_new(&self.log) {
+            let revealed = reveal_words(text.clone());
+            for (index, pattern) in rules.log_patterns.iter().enumerate() {
+                if self.matched.contains(&index) {
+                    continue;
+                }
+                // The starts of the last examined line, in `text` and in `revealed`.
+                let (mut in_text, mut in_revealed) = (0, 0);
+                for offset in pattern.find_lines(&revealed) {
+                    let shape = log::line_without_digits(&revealed[offset..]);
+                    let similar = examined.entry((index, shape)).or_default();
+                    *similar += 1;
+                    if *similar > MAX_SIMILAR_MATCHES {
+                        continue;
+                    }
+                    in_text +=
+                        log::start_of_same_line(&text[in_text..], &revealed[in_revealed..offset]);
+                    in_revealed = offset;
+                    let offset = text_offset + in_text as u64;
+                    let (context, at) = log::around(&self.log, offset, self.start_offset);
+                    let line = MatchedLine::at(&context, at, pattern);
+                    let judgement = rules.judge_log_line(&line, conditions, &context);
+                    if judgement != Judgement::Expected {
+                        self.matched.insert(index);
+                        findings.push(apply_waiver(line.into_finding(node, pattern), judgement));
+                        break;
+                    }
                 }
             }
         }

@@ -273,9 +273,8 @@ pub(crate) struct File {
     #[serde(default)]
     pub(crate) info: Vec<Condition>,
     /// Regular expressions for lines of a node's standard output and error. A match is a violation,
-    /// reported once per node and pattern. If a node writes more than 4 MiB between two searches,
-    /// normally 100 ms apart, the older part is skipped. Lines written while a node is being
-    /// stopped are not searched. Unsupported with `nodes`.
+    /// reported once per node and pattern. Lines written while a node is being stopped are not
+    /// searched. Unsupported with `nodes`.
     #[serde(default)]
     pub(crate) log_patterns: Vec<Pattern>,
     /// Exits that are not reported as crashes. If `start` exits while the node's port stays open,
