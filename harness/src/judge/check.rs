@@ -10,7 +10,7 @@ use rashomon_checker::internal::history::event::Event;
 use rashomon_checker::internal::history::read::{ReadOptions, load_file};
 use rashomon_checker::internal::verdict::check::self_checked;
 use rashomon_checker::internal::verdict::error::EvaluationError;
-use rashomon_checker::internal::verdict::finding::{Finding, FindingKind, Findings};
+use rashomon_checker::internal::verdict::finding::Findings;
 use rashomon_checker::internal::verdict::guarantees::has_provisional_violation;
 use rashomon_checker::internal::verdict::spec::Extra;
 use rashomon_checker::verdict::{Guarantees, Limit, ModelProgram, Report};
@@ -21,6 +21,7 @@ use super::caveat::matching_caveats;
 use super::coverage::{self, coverage, functions};
 use super::machine_delay::MachineDelay;
 use super::{Judged, evidence, warnings};
+use crate::migrate;
 use crate::plan::{Plan, models};
 use crate::results::Results;
 use crate::results::remarks::Remarks;
@@ -132,13 +133,11 @@ pub(crate) fn complete(
     directory: &RunDir,
     stopped_by: Option<&str>,
 ) -> Result<Judged, EvaluationError> {
-    let Remarks { warnings, figures, broken } = remarks(directory)?;
+    let Remarks { warnings, figures, findings } = remarks(directory)?;
     let results = &mut judged.results;
     results.warnings = warnings;
     results.figures.extend(figures);
-    if let Some(why) = broken {
-        results.add_finding(Finding::new(FindingKind::Protocol, why));
-    }
+    findings.into_iter().for_each(|finding| results.add_finding(finding));
     let properties = Properties::read(directory);
     if results.plan.workload.is_self_checked() {
         results.functions = properties.command_summaries();
@@ -174,7 +173,8 @@ pub(crate) fn complete(
 /// Reads the warnings and measurements that the cluster saved in the run directory. A file
 /// truncated by a full disk is treated as empty, so that the verdict is still reported.
 pub(crate) fn remarks(directory: &RunDir) -> Result<Remarks, serde_json::Error> {
-    match serde_json::from_slice(&fs::read(directory.remarks()).unwrap_or_default()) {
+    let json = fs::read(directory.remarks()).unwrap_or_default();
+    match migrate::from_json(&json, migrate::results::upgrade_remarks) {
         Err(error) if error.is_eof() => Ok(Remarks::default()),
         read => read,
     }

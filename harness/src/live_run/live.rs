@@ -371,12 +371,12 @@ pub(crate) async fn run_and_record(
             Err(error) => (Recovery { took_ms: None, missing: None }, Some(redacted(error))),
         };
     recovery.missing = recovery.missing.as_deref().map(redact);
-    let broken = remarks(directory).ok().and_then(|remarks| remarks.broken);
-    let mut final_findings: Findings = recorder.missing_evidence(plan).into();
+    // The cluster's findings come first, because they may waive a lack of evidence.
+    let mut final_findings: Findings = remarks(directory).unwrap_or_default().findings.into();
+    final_findings.extend(recorder.missing_evidence(plan));
     final_findings.extend(missing_evidence);
     control.waived.iter().for_each(|kind| final_findings.waive(*kind));
     final_findings.extend(final_finding);
-    final_findings.extend(broken.map(|why| Finding::new(FindingKind::Protocol, why)));
     final_findings.extend(recovery.finding().map(|finding| with_panic(finding, directory)));
     final_findings.extend(failure.as_ref().map(run_failure_finding));
     final_findings.into_iter().for_each(|finding| journal.record_finding(finding));

@@ -1,4 +1,4 @@
-//! `results.json`, and the results of a run inside other files.
+//! `results.json`, `remarks.json`, and the results of a run inside other files.
 
 use rashomon_checker::VerdictKind;
 use rashomon_checker::internal::verdict::finding::{Finding, FindingKind, Findings};
@@ -47,6 +47,13 @@ pub(crate) fn upgrade(results: &mut Value) {
     add_finding_of_verdict(results);
     if results["verdict"] == json!(VerdictKind::Valid) {
         change_text(results.get_mut("why"), |why| without_expected_anomaly(why).to_owned());
+    }
+}
+
+/// Converts `remarks.json`, which had at most one problem: a violation of Maelstrom's protocol.
+pub(crate) fn upgrade_remarks(remarks: &mut Value) {
+    if let Some(why) = remarks["broken"].as_str() {
+        remarks["findings"] = json!([Finding::new(FindingKind::Protocol, why)]);
     }
 }
 

@@ -1,8 +1,9 @@
-//! The notes of a live run that its history cannot reproduce.
+//! The notes and findings that a cluster saves in the run directory.
 
 use std::fs;
 use std::io;
 
+use rashomon_checker::internal::verdict::finding::Finding;
 use serde::Deserialize;
 use serde::Serialize;
 
@@ -21,10 +22,9 @@ pub struct Remarks {
     /// Measurements, one per line.
     #[serde(default)]
     pub figures: Vec<String>,
-    /// A violation that is independent of client results, such as a protocol error or an unprovoked
-    /// crash.
+    /// The problems that showed only when the cluster stopped.
     #[serde(default)]
-    pub broken: Option<String>,
+    pub findings: Vec<Finding>,
 }
 
 impl Remarks {
@@ -41,11 +41,15 @@ impl Remarks {
     pub fn add_to(mut self, directory: &RunDir) -> io::Result<()> {
         let saved = check::remarks(directory).unwrap_or_default();
         self.figures.iter_mut().for_each(|it| *it = redaction::redact(it));
+        for finding in &mut self.findings {
+            let texts = finding.details.iter_mut().chain(&mut finding.name);
+            texts.chain([&mut finding.message]).for_each(|it| *it = redaction::redact(it));
+        }
         // Several nodes may add the same note.
         self.figures.retain(|figure| !saved.figures.contains(figure));
         self.warnings.extend(saved.warnings);
         self.figures.extend(saved.figures);
-        self.broken = self.broken.or(saved.broken);
+        self.findings.extend(saved.findings);
         fs::write(directory.remarks(), serde_json::to_vec(&self)?)
     }
 }

@@ -234,28 +234,25 @@ impl<W: Network> FaultTracker<W> {
         Some(Ended { fault, took_effect, observed })
     }
 
-    /// Stops all nodes at the end of a run, and returns a warning for each that crashes instead.
-    /// That is no violation: the test is over, and a store that always crashes then would have no
-    /// valid run. `names` are those of n1, n2 and so on, if they have their own.
+    /// Stops all nodes at the end of a run, and returns a finding for each that crashes instead.
+    /// `names` are those of n1, n2 and so on, if they have their own.
     #[cfg(target_os = "linux")]
-    pub(crate) async fn stop(self, grace: std::time::Duration, names: &[String]) -> Vec<String> {
+    pub(crate) async fn stop(self, grace: std::time::Duration, names: &[String]) -> Vec<Finding> {
         self.check_nodes();
         let running = BTreeSet::from_iter(self.injector.pids().into_iter().map(|(node, _)| node));
         let running = &running - &self.monitor.exited_nodes();
-        let mut warnings = Vec::new();
+        let mut crashes = Vec::new();
         for (node, ended) in self.injector.stop_each(grace).await {
             // A node that cannot be stopped is killed, so an error needs no handling.
             let status = ended.ok().filter(|_| running.contains(&node));
             let crash = status.and_then(|status| self.monitor.check_final_stop(node, status));
-            let Some(crash) = crash else { continue };
+            let Some(mut crash) = crash else { continue };
             let number = node.to_string();
             let name = names.get(usize::from(node.0) - 1).unwrap_or(&number);
-            warnings.push(format!(
-                "after the test, {}; `--nemesis restart` reports such a crash as a violation",
-                crash.message.replacen(&number, name, 1)
-            ));
+            crash.message = format!("after the test, {}", crash.message.replacen(&number, name, 1));
+            crashes.push(crash);
         }
-        warnings
+        crashes
     }
 
     /// Returns the link faults among `faults` that have affected any traffic.

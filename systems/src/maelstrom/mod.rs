@@ -448,7 +448,7 @@ impl MaelstromCluster {
         }
         figures.extend(self.router.overload_warning());
         figures.extend(self.incidents.warnings());
-        Remarks { warnings: Vec::new(), figures, broken: None }
+        Remarks { figures, ..Remarks::default() }
     }
 }
 

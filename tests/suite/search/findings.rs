@@ -111,11 +111,12 @@ fn a_known_stale_read_does_not_hide_a_later_bug_in_writes() {
 
 #[test]
 #[ignore = "slow tier"]
-fn an_abort_during_a_stop_is_a_dated_violation_and_after_the_test_a_warning() {
+fn an_abort_during_a_stop_is_a_violation_even_after_the_test() {
     let Some(dir) = project() else { return };
     let options = "--store kv.toml:defect=abort-at-stop --nodes 1 --rate 30 --time-limit 1s";
     let test = run(&dir, &format!("test {options} --nemesis none"));
-    assert_exits(&test, 0, "after the test, n1 crashed with signal 6");
+    assert_exits(&test, 1, "after the test, n1 crashed with signal 6");
+    assert_exits(&run(&dir, "check runs/latest/history.jsonl"), 1, "n1 crashed with signal 6");
 
     let campaign = format!("campaign {options} --seeds 1..1 --out out --json --schedule");
     let schedule = "at 300ms stop n1 for 10ms";

@@ -816,10 +816,10 @@ impl Cluster for ManagedCluster {
             let waits = self.preserves_data || self.database.needs_clean_exit();
             let grace = if waits { SHUTDOWN_TIMEOUT } else { Duration::ZERO };
             let names = self.database.node_names();
-            let mut warnings = self.faults.injector.hosts().warnings();
-            warnings.extend(self.faults.stop(grace, &names).await);
-            if !warnings.is_empty() {
-                let _ = Remarks::of_warnings(warnings).add_to(&self.directory);
+            let mut remarks = Remarks::of_warnings(self.faults.injector.hosts().warnings());
+            remarks.findings = self.faults.stop(grace, &names).await;
+            if remarks != Remarks::default() {
+                let _ = remarks.add_to(&self.directory);
             }
             drop(self.jobs);
             let _ = std::fs::remove_dir_all(shared_directory(&self.directory));
