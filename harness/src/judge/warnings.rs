@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use rashomon_checker::History;
 use rashomon_checker::internal::history::operation::Outcome;
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 use rashomon_nemesis::internal::language::directive::Directive;
 use rashomon_nemesis::{FaultKind, FileFault, Schedule};
 
@@ -12,6 +13,7 @@ use crate::facts::notes::WarningKind::{
     IneffectiveFaults, SkippedFinally, Unavailable, UnfinishedSequence, UntestedAssertions,
 };
 use crate::plan::Plan;
+use crate::plan::models::is_maelstrom;
 use crate::results::Results;
 use crate::run::failover::Failover;
 use crate::run::fault_log::FaultSpan;
@@ -126,6 +128,11 @@ fn outage_time(mut successes: Vec<u64>, length: u64, shortest: u64) -> u64 {
 
 /// Returns a warning that names the requested faults of which none took effect, or even began.
 pub(super) fn ineffective_faults(results: &Results) -> Option<String> {
+    // Maelstrom nodes that never message each other need no links.
+    let is_waiver = |it: &Finding| it.kind == FindingKind::NoEffectiveFault && it.waived;
+    if is_maelstrom(&results.plan.store) && results.findings().iter().any(is_waiver) {
+        return None;
+    }
     let faults = &results.coverage.faults;
     let injected = faults.iter().filter_map(|it| Some((it.requested_fault()?.verb(), it)));
     let mut verbs: BTreeSet<&str> = injected.clone().map(|(verb, _)| verb).collect();

@@ -267,8 +267,8 @@ struct MaelstromCluster {
     availability: Option<f64>,
     recovery_timeout: Duration,
     ending: Ending,
-    /// The ids of the active network faults that cover at least one link.
-    link_faults: BTreeSet<u64>,
+    /// Whether a fault has been injected into any link.
+    has_link_faults: bool,
     directory: RunDir,
 }
 
@@ -310,7 +310,7 @@ impl MaelstromCluster {
             availability: setup.availability,
             recovery_timeout: Duration::from_secs(setup.recovery_s.into()),
             ending: final_read_mode(setup, plan),
-            link_faults: BTreeSet::new(),
+            has_link_faults: false,
             directory: directory.clone(),
         };
         cluster.initialise(&Node::first(plan.nodes).collect()).await?;
@@ -427,8 +427,8 @@ impl MaelstromCluster {
         }
     }
 
-    /// Returns message and latency statistics, as used in Maelstrom's challenges, and the first
-    /// violation of Maelstrom's protocol or availability rules.
+    /// Returns message and latency statistics, as used in Maelstrom's challenges. Waives the
+    /// lack of an effective fault if no link fault could have affected the nodes.
     fn collect_remarks(&self) -> Remarks {
         let (messages, observations) = (
             self.router.server_messages(),
@@ -448,7 +448,14 @@ impl MaelstromCluster {
         }
         figures.extend(self.router.overload_warning());
         figures.extend(self.incidents.warnings());
-        Remarks { figures, ..Remarks::default() }
+        let mut findings = Vec::new();
+        if self.has_link_faults && self.router.has_no_peer_traffic() {
+            let message = "the nodes never sent each other a message, so they need no links";
+            let mut finding = Finding::new(FindingKind::NoEffectiveFault, message);
+            finding.waived = true;
+            findings.push(finding);
+        }
+        Remarks { figures, findings, ..Remarks::default() }
     }
 }
 
@@ -484,25 +491,8 @@ impl Cluster for MaelstromCluster {
             if let Some(outcome) = self.apply_to_processes(action, &KeptFaults::default()).await? {
                 return Ok(self.faults.record_outcome(action, outcome, (fault, ends)));
             }
-            let mut applied = self.faults.apply_or_skip(action, (fault, ends)).await?;
-            if matches!(action, Action::Link(_, grudge) if !grudge.is_empty()) {
-                self.link_faults.extend(fault);
-            }
-            // Every message passes through the router, so a network fault is known to have been in
-            // force even if no message used its links. Count it as effective: nodes that do not
-            // need these links have tolerated the fault.
-            for ended in &mut applied.ended {
-                if self.link_faults.remove(&ended.fault) && !ended.took_effect {
-                    ended.took_effect = true;
-                    let observed = if self.router.has_no_peer_traffic() {
-                        "the nodes never sent each other a message"
-                    } else {
-                        "the nodes sent nothing over these links"
-                    };
-                    observed.clone_into(&mut ended.observed);
-                }
-            }
-            Ok(applied)
+            self.has_link_faults |= matches!(action, Action::Link(_, grudge) if !grudge.is_empty());
+            self.faults.apply_or_skip(action, (fault, ends)).await
         })
     }
 
@@ -588,7 +578,7 @@ impl Cluster for MaelstromCluster {
 
     fn stop(self: Box<Self>) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            // These remarks do not affect the verdict, so a full disk may lose them.
+            // These remarks hold no violation, so a full disk may lose them.
             let _ = self.collect_remarks().add_to(&self.directory);
             self.processes.stop(&self.router).await;
         })

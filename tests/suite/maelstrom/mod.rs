@@ -463,3 +463,28 @@ for count, line in enumerate(sys.stdin):
         assert!(code == 0 || run.full_output().contains("Rashomon cannot read"), "{value}");
     }
 }
+
+#[test]
+fn a_cut_that_blocks_nothing_has_no_effect_and_only_silent_nodes_pass_without_one() {
+    // The nodes send their one message before the first cut.
+    let node = r#"#!/usr/bin/env python3
+import json, sys
+for line in sys.stdin:
+    message = json.loads(line)
+    body, send = message["body"], {"src": message["dest"]}
+    if body["type"] == "init" and TALKS:
+        peer = next(node for node in body["node_ids"] if node != body["node_id"])
+        print(json.dumps({**send, "dest": peer, "body": {"type": "hello"}}), flush=True)
+    if "msg_id" in body:
+        reply = {"type": body["type"] + "_ok", "in_reply_to": body["msg_id"], "echo": body.get("echo")}
+        print(json.dumps({**send, "dest": message["src"], "body": reply}), flush=True)
+"#;
+    for (talks, code) in [("False", 0), ("True", 3)] {
+        let Some(dir) = with_node(&node.replace("TALKS", talks)) else { return };
+        let run = test(&dir, "echo", "--nemesis partition --nemesis-interval 0.3 --json");
+        assert_eq!(run.code(), Some(code), "{}", run.full_output());
+        let results: serde_json::Value = serde_json::from_str(&run.stdout).expect("valid JSON");
+        let faults = results["coverage"]["faults"].as_array().expect("a list of faults");
+        assert!(!faults.is_empty() && faults.iter().all(|it| it["took_effect"] == false));
+    }
+}

@@ -410,7 +410,7 @@ impl Router {
         }
         let [from, to] = src_and_dest.map(|end| self.0.names.node(end));
         let link = from.zip(to);
-        *node_messages += u64::from(link.is_some());
+        *node_messages += u64::from(link.is_some_and(|(from, to)| from != to));
         if let Some(faults) = link.and_then(|link| links.get_mut(&link)) {
             match faults.delay(message.bytes(), rng) {
                 Some(extra) => delay += extra,
