@@ -121,7 +121,8 @@ impl StoredComparison {
         let mut candidates = Vec::new();
         for store in &self.standings {
             let profile = Stores.profile(&store.name, store.nodes)?;
-            let expect = store.guarantees.clone().filter(|stored| *stored != profile.guarantees);
+            let claimed = profile.guarantees.clone().for_cluster_size(store.nodes);
+            let expect = store.guarantees.clone().filter(|stored| *stored != claimed);
             candidates.push(Candidate { profile, nodes: store.nodes, expect });
         }
         let further = FurtherRuns {

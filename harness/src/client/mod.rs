@@ -17,10 +17,8 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use rashomon_checker::consistency::Guarantee;
 use rashomon_checker::internal::common::sort;
 use rashomon_checker::internal::consistency::objects::MISMATCH;
-use rashomon_checker::verdict::Guarantees;
 use rashomon_nemesis::Node;
 use tokio::time::Instant;
 
@@ -47,13 +45,6 @@ pub(crate) const ADMIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// Returns the error for an administrative action that does not exist.
 pub fn unknown_action(action: &str) -> String {
     format!("unknown action `{action}`")
-}
-
-/// Removes convergence from `guarantees` if the cluster has a single node, because checking
-/// convergence needs at least two replicas.
-pub fn guarantees_for_cluster_size(nodes: u16, mut guarantees: Guarantees) -> Guarantees {
-    guarantees.others.retain(|guarantee| nodes > 1 || *guarantee != Guarantee::Convergence);
-    guarantees
 }
 
 /// Returns the outcome of a compare-and-set that failed without reporting the current value.

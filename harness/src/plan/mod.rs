@@ -90,7 +90,7 @@ impl Plan {
             version: crate::run_files::version::current().into(),
             store: name,
             bug: None,
-            guarantees,
+            guarantees: guarantees.for_cluster_size(nodes),
             expected: false,
             nodes,
             workload,

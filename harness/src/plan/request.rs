@@ -170,7 +170,6 @@ impl Request {
             operation_timeout_ms: checked_timeout_ms(timeout)?,
             bug: self.bug.clone(),
             expected: self.expect.is_some(),
-            guarantees,
             workload,
             concurrency: self.concurrency,
             rate: self.rate,
@@ -181,7 +180,7 @@ impl Request {
             faults: faults
                 .with_disk_faults(capabilities.disk_faults(), self.nemesis_interval)
                 .map_err(Unsuitable)?,
-            ..Plan::new(profile, nodes, seed, time)
+            ..Plan::new(Profile { guarantees, ..profile }, nodes, seed, time)
         };
         if self.concurrency > CONCURRENCY_MAX {
             return Err(Unsuitable(format!("--concurrency must be at most {CONCURRENCY_MAX}")));

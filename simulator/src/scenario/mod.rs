@@ -381,7 +381,9 @@ impl Scenario {
             store: Tuning::split(&self.store).0.to_owned(),
             bug: self.bug.clone(),
             expected: guarantees.is_some(),
-            guarantees: guarantees.unwrap_or_else(|| profile.guarantees.clone()),
+            guarantees: guarantees
+                .unwrap_or_else(|| profile.guarantees.clone())
+                .for_cluster_size(self.nodes),
             nodes: self.nodes,
             workload: self.workload,
             concurrency: self.operations.clients(),

@@ -150,6 +150,6 @@ fn a_backward_jump_exposes_wall_clock_timestamps() {
             assert_eq!(sentence, "clock of n1 jumps back by 3600s");
         }
     }
-    // A forward jump is harmless. The verdict is unknown, because one node cannot show convergence.
-    json(&dir, &format!("sim --nemesis none {options} --schedule 'at 1s clock-jump n1 by 1h'"), 3);
+    // A forward jump is harmless.
+    json(&dir, &format!("sim --nemesis none {options} --schedule 'at 1s clock-jump n1 by 1h'"), 0);
 }

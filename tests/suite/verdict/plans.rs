@@ -114,3 +114,14 @@ fn unsupported_crash_points_and_admin_actions_are_rejected() {
         assert!(run.stderr.contains(expected), "{command}: {}", run.full_output());
     }
 }
+
+#[test]
+fn a_single_node_has_no_convergence_to_check() {
+    let dir = TestDir::new();
+    let options =
+        "--nodes 1 --nemesis none --time-limit 1s --rate 50 --expect convergence,no-lost-writes";
+    let run = dir.rashomon(&words(&format!("test --store eventual:r=1,w=1 {options}")));
+    assert_eq!(run.code(), Some(0), "{}", run.full_output());
+    let plan = std::fs::read_to_string(dir.latest_run().join("plan.toml")).unwrap();
+    assert!(plan.contains("no-lost-writes") && !plan.contains("convergence"), "{plan}");
+}

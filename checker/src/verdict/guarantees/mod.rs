@@ -97,6 +97,13 @@ impl Guarantees {
         Guarantees { clocks, ..self }
     }
 
+    /// Returns the guarantees that apply to a cluster of `nodes` nodes. A single node cannot diverge.
+    #[must_use]
+    pub fn for_cluster_size(mut self, nodes: u16) -> Self {
+        self.others.retain(|guarantee| nodes > 1 || *guarantee != Guarantee::Convergence);
+        self
+    }
+
     /// Returns whether the result of any of these guarantees can depend on the store's clocks.
     pub fn depend_on_clocks(&self) -> bool {
         self.others.iter().any(|guarantee| ORDERING_WRITES.contains(guarantee))

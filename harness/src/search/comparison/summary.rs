@@ -44,7 +44,8 @@ impl Candidate {
     pub(crate) fn guarantees(&self) -> Guarantees {
         let given = &self.profile.guarantees;
         let expect = self.expect.clone();
-        expect.map_or_else(|| given.clone(), |expect| expect.with_default_clocks(given))
+        let all = expect.map_or_else(|| given.clone(), |expect| expect.with_default_clocks(given));
+        all.for_cluster_size(self.nodes)
     }
 }
 

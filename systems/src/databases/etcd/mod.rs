@@ -36,9 +36,7 @@ use rashomon_checker::verdict::{Guarantees, Level};
 use rashomon_harness::embedded::Attempt;
 use rashomon_harness::internal::client::connection::Connection;
 use rashomon_harness::internal::client::status::StatusResult;
-use rashomon_harness::internal::client::{
-    DatabaseApi, Endpoint, Endpoints, TIMEOUT, guarantees_for_cluster_size,
-};
+use rashomon_harness::internal::client::{DatabaseApi, Endpoint, Endpoints, TIMEOUT};
 use rashomon_harness::internal::judge::caveat::Caveat;
 use rashomon_harness::internal::run_files::inputs::Inputs;
 use rashomon_harness::internal::run_files::transcript;
@@ -164,7 +162,7 @@ impl System for Etcd {
         (1..=7, 3)
     }
 
-    fn profile(&self, nodes: u16) -> Result<Profile, Unsuitable> {
+    fn profile(&self, _nodes: u16) -> Result<Profile, Unsuitable> {
         Ok(Profile {
             name: self.name(),
             functions: &FUNCTIONS,
@@ -178,13 +176,10 @@ impl System for Etcd {
             guarantees: match self.serializable {
                 // Transactions stay serializable despite stale reads, because one commits only if
                 // the values that it read are still current.
-                true => guarantees_for_cluster_size(
-                    nodes,
-                    Guarantees {
-                        isolation: Some(Level::new(Isolation::Serializable, Order::Free)),
-                        ..Guarantees::eventual()
-                    },
-                ),
+                true => Guarantees {
+                    isolation: Some(Level::new(Isolation::Serializable, Order::Free)),
+                    ..Guarantees::eventual()
+                },
                 false => Guarantees::linearizable(),
             },
             has_leader: true,

@@ -31,9 +31,7 @@ use rashomon_checker::internal::transactions::level::{Isolation, Order};
 use rashomon_checker::verdict::{Guarantees, Level};
 use rashomon_harness::internal::client::connection::Connection;
 use rashomon_harness::internal::client::status::{NotServing, StatusResult};
-use rashomon_harness::internal::client::{
-    DatabaseApi, Endpoint, Endpoints, NodeStatus, guarantees_for_cluster_size,
-};
+use rashomon_harness::internal::client::{DatabaseApi, Endpoint, Endpoints, NodeStatus};
 use rashomon_harness::internal::judge::caveat::{Caveat, Trigger};
 use rashomon_harness::internal::run_files::inputs::Inputs;
 use rashomon_harness::internal::system::properties::Properties;
@@ -207,15 +205,12 @@ impl System for Nats {
         Ok(Profile {
             name: self.name(),
             functions: &FUNCTIONS,
-            guarantees: guarantees_for_cluster_size(
-                nodes,
-                Guarantees {
-                    // Transactions stay serializable despite stale reads, because one commits only
-                    // if the values that it read are still current.
-                    isolation: Some(Level::new(Isolation::Serializable, Order::Free)),
-                    ..Guarantees::eventual()
-                },
-            ),
+            guarantees: Guarantees {
+                // Transactions stay serializable despite stale reads, because one commits only
+                // if the values that it read are still current.
+                isolation: Some(Level::new(Isolation::Serializable, Order::Free)),
+                ..Guarantees::eventual()
+            },
             ..managed_cluster::default_profile()
         })
     }

@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use rashomon_checker::consistency::{Clocks, Guarantee};
 use rashomon_checker::verdict::Guarantees;
-use rashomon_harness::internal::client::{Endpoints, guarantees_for_cluster_size};
+use rashomon_harness::internal::client::Endpoints;
 use rashomon_harness::internal::judge::caveat::{Caveat, Trigger};
 use rashomon_harness::internal::run_files::inputs::Inputs;
 use rashomon_harness::internal::system::variation::Variation;
@@ -161,10 +161,7 @@ impl System for Redis {
         }
         Ok(Profile {
             name: self.name(),
-            guarantees: guarantees_for_cluster_size(
-                nodes,
-                Guarantees::only(guarantees, Clocks::PERFECT),
-            ),
+            guarantees: Guarantees::only(guarantees, Clocks::PERFECT),
             ..managed_cluster::default_profile()
         })
     }

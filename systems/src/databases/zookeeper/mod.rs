@@ -22,9 +22,7 @@ use rashomon_checker::consistency::Guarantee;
 use rashomon_checker::verdict::{Guarantees, Level};
 use rashomon_harness::internal::client::connection::Connection;
 use rashomon_harness::internal::client::status::{NotServing, StatusResult, answer_within};
-use rashomon_harness::internal::client::{
-    DatabaseApi, Endpoint, Endpoints, NodeStatus, guarantees_for_cluster_size,
-};
+use rashomon_harness::internal::client::{DatabaseApi, Endpoint, Endpoints, NodeStatus};
 use rashomon_harness::internal::judge::caveat::Caveat;
 use rashomon_harness::internal::run_files::inputs::Inputs;
 use rashomon_harness::internal::system::properties::Properties;
@@ -149,8 +147,8 @@ impl System for ZooKeeper {
         (1..=7, 3)
     }
 
-    fn profile(&self, nodes: u16) -> Result<Profile, Unsuitable> {
-        let mut guarantees = guarantees_for_cluster_size(nodes, Guarantees::eventual());
+    fn profile(&self, _nodes: u16) -> Result<Profile, Unsuitable> {
+        let mut guarantees = Guarantees::eventual();
         // Sequential consistency implies the session guarantees, for any data type.
         guarantees.others.extend([
             Guarantee::ReadYourWrites,
