@@ -347,7 +347,7 @@ impl Run {
             span(length)
         );
         self.out.record(fault_log::finding(
-            &Finding::new(FindingKind::NoWrites, message).named(FROZEN),
+            &Finding::new(FindingKind::Undecided, message).named(FROZEN),
         ));
     }
 

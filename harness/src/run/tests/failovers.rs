@@ -340,7 +340,8 @@ fn run_fragile(election_time: u64, delay: u64) -> RecordedTestRun {
 fn is_frozen(election_time: u64, delay: u64) -> bool {
     let events = run_fragile(election_time, delay).events;
     let mut findings = events.iter().filter_map(Finding::of_event);
-    findings.any(|finding| finding.name.as_deref() == Some("frozen"))
+    // A campaign ignores a run that only lacks evidence.
+    findings.any(|it| it.name.as_deref() == Some("frozen") && !it.kind.is_lack_of_evidence())
 }
 
 #[test]
