@@ -30,6 +30,9 @@ pub(super) const TOPICS: &[Topic] = topics! {
     "revision-went-back":
         "A violation: an etcd node reported a lower revision than it had reported before."
     "membership-unknown": "A reason to doubt a run: the cluster's members could not be determined."
+    "unwritable":
+        "A problem: after the final reads, no node accepted a write, even to a new key. The store may \
+         be stuck or full. Unless there is a violation, the verdict is UNKNOWN."
     "unrecognised-exit":
         "A node exited after an injected error, and that may or may not be deliberate."
     "stored-violation": "A repeated simulation no longer shows the violation that was stored."

@@ -315,9 +315,6 @@ fn a_node_may_rejoin_before_the_next_is_taken_away() {
 fn a_store_that_rejects_only_the_rule_s_own_writes_is_not_accused() {
     let (results, _) = passed(once::<Replica<SMALL_VALUES, true>>(7, EACH_NODE));
     assert_eq!(results.matches("without n").count(), 2, "{results}");
-    let (results, _) = passed(once::<Replica<FILLS_UP, false>>(7, EACH_NODE));
-    assert!(!results.contains("survives_minority"), "{results}");
-    assert!(results.contains("no node was taken away"), "{results}");
     // The only client talks to n1, so the majority gets no write of the workload.
     let test = once::<Replica<FIXED_KEYS, true>>(24, "at 10s cut n1 | rest for 12s");
     passed(test.options("--concurrency 1"));
@@ -359,4 +356,10 @@ fn a_replica_that_reports_an_old_position_has_not_recovered() {
 fn a_cluster_that_is_frozen_from_its_first_fault_is_unknown() {
     let test = campaign::<Replica<FREEZES, false>>(15).options("--once --nemesis partition");
     assert_fails(test, "UNKNOWN", &["a connected majority served nothing"]);
+}
+
+#[test]
+fn a_store_that_never_accepts_a_write_again_is_unknown() {
+    let test = once::<Replica<FILLS_UP, false>>(7, EACH_NODE);
+    assert_fails(test, "UNKNOWN", &["no node accepts a write", "stuck or full"]);
 }

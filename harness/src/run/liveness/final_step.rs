@@ -129,13 +129,17 @@ impl Run {
                 return self.advance_rounds(recovery, Rounds::default());
             }
             FinalStep::Writing { recovery, mut writes } if liveness.writers.is_idle() => {
-                match writes.next(&mut self.out) {
+                match writes.next(&mut liveness.updates, &mut self.out) {
                     NextWrite::Send(node, update) => {
                         liveness.writers.write(node, update, &mut self.clients, &mut self.out);
                     }
                     NextWrite::Wait(time) => liveness.wake = time,
                     NextWrite::End(warning) => {
                         liveness.outcome.warning = warning;
+                        return self.advance_rounds(recovery, Rounds::default());
+                    }
+                    NextWrite::Unwritable(finding) => {
+                        liveness.finding = Some(finding);
                         return self.advance_rounds(recovery, Rounds::default());
                     }
                 }

@@ -1,14 +1,17 @@
 //! The final writes, which test that each key accepts updates again after the faults.
 //!
 //! They follow the final reads and stay out of the history, so they cannot hide a loss. A key that
-//! rejects them gives only a warning, because it may have a lock or lease that expires later.
+//! rejects them gives only a warning, because it may have a lock or lease that expires later. If all
+//! do, each node gets a write to a new key. A store that rejects those too is stuck or full.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use rashomon_checker::history::Value;
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 use rashomon_nemesis::Node;
 
+use super::updates::AcceptedUpdates;
 use super::writers::RETRY_DELAY;
 use crate::facts::notes::WarningKind::UnwritableKeys;
 use crate::operation::Operation;
@@ -19,6 +22,8 @@ use crate::text::figures::many;
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum number of keys that the warning names.
 const MAX_NAMED_KEYS: usize = 5;
+/// The name of the finding that no node accepts any write.
+const UNWRITABLE: &str = "unwritable";
 
 /// Keys, each with the updates to try in turn.
 type Keys = VecDeque<(Value, Vec<Operation>)>;
@@ -38,6 +43,11 @@ pub(super) struct FinalWrites {
     next_round: Keys,
     /// The latest error of each key that has accepted no write.
     rejected: BTreeMap<Value, String>,
+    has_accepted_any: bool,
+    /// The writes that remain to be tried after the deadline, once it has passed.
+    last_tries: Option<VecDeque<(Node, Operation)>>,
+    /// The error of the first of those writes.
+    refusal: Option<String>,
 }
 
 /// The next action of the final writes.
@@ -47,6 +57,8 @@ pub(super) enum NextWrite {
     Wait(u64),
     /// Stop, with a warning if some key accepted no write.
     End(Option<String>),
+    /// Stop, because no node accepts any write.
+    Unwritable(Finding),
 }
 
 impl FinalWrites {
@@ -63,6 +75,9 @@ impl FinalWrites {
             awaited: None,
             next_round: Keys::new(),
             rejected: BTreeMap::new(),
+            has_accepted_any: false,
+            last_tries: None,
+            refusal: None,
         }
     }
 
@@ -75,9 +90,14 @@ impl FinalWrites {
     }
 
     /// Returns the next action. No write may be pending.
-    pub(super) fn next(&mut self, out: &mut EffectQueue) -> NextWrite {
-        if out.now >= self.deadline || self.pending.is_empty() && self.next_round.is_empty() {
-            return NextWrite::End(self.warning());
+    pub(super) fn next(
+        &mut self,
+        updates: &mut AcceptedUpdates,
+        out: &mut EffectQueue,
+    ) -> NextWrite {
+        let is_finished = self.pending.is_empty() && self.next_round.is_empty();
+        if self.last_tries.is_some() || out.now >= self.deadline || is_finished {
+            return self.conclude(updates);
         }
         if self.pending.is_empty() {
             self.pending = std::mem::take(&mut self.next_round);
@@ -100,9 +120,36 @@ impl FinalWrites {
         NextWrite::Send(node, self.update_of(&self.pending[0].1))
     }
 
+    /// Ends the final writes, unless it is open whether the store accepts any write at all.
+    fn conclude(&mut self, updates: &mut AcceptedUpdates) -> NextWrite {
+        if self.has_accepted_any || self.rejected.is_empty() || !updates.has_template() {
+            return NextWrite::End(self.warning());
+        }
+        let last_tries = self.last_tries.get_or_insert_with(|| {
+            let at_node = |node: &Node| updates.simplest_updates().map(|update| (*node, update));
+            self.nodes.iter().flat_map(at_node).collect()
+        });
+        if let Some((node, update)) = last_tries.pop_front() {
+            self.awaited = Some(node);
+            return NextWrite::Send(node, update);
+        }
+        let message = format!(
+            "no node accepts a write {:.0} s after the final reads, even to a new key, so the store \
+             is stuck or full: {}; if it needs more time, raise --recovery-timeout",
+            self.timeout.as_secs_f64(),
+            self.refusal.as_deref().unwrap_or_default(),
+        );
+        NextWrite::Unwritable(Finding::new(FindingKind::Undecided, message).named(UNWRITABLE))
+    }
+
     /// Handles the completion of a write that was sent to `node`, with its `error` if it was rejected.
     pub(super) fn on_answer(&mut self, node: Node, error: Option<String>) {
         if self.awaited.take_if(|awaited| *awaited == node).is_none() {
+            return;
+        }
+        self.has_accepted_any |= error.is_none();
+        if self.last_tries.is_some() {
+            self.refusal = self.refusal.take().or(error);
             return;
         }
         let Some((key, kinds)) = self.pending.pop_front() else { return };

@@ -151,7 +151,7 @@ impl Run {
         self.liveness.iter_mut().for_each(|liveness| liveness.homes.extend(home));
     }
 
-    /// Takes the finding that a majority has missed its deadline, which the machine may still excuse.
+    /// Takes the finding that the store has missed a deadline for a write, which the machine may still excuse.
     pub(crate) fn take_missed_deadline(&mut self) -> Option<Finding> {
         self.liveness.as_mut()?.finding.take()
     }

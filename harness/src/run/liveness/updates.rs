@@ -91,6 +91,14 @@ impl AcceptedUpdates {
             && !self.workload.functions.iter().any(shares_state)
     }
 
+    /// Returns an update of a new key, and one with a small value for a store that takes no other.
+    ///
+    /// # Panics
+    /// Unless there [is a template](Self::has_template).
+    pub(super) fn simplest_updates(&mut self) -> [Operation; 2] {
+        [self.next_update(0), self.next_update(2)]
+    }
+
     /// Returns an update with a new value, of a new key that nothing can have locked. After some `failures`,
     /// it tries a key of the workload, and then also a small value, in case the store has no others.
     ///
