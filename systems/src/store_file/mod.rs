@@ -536,9 +536,11 @@ impl System for StoreFileDefinition {
                         &mut survey,
                     )
                     .await;
-                    store
-                        .has_ambiguous_errors
-                        .store(survey.lacks_absent_reads(), Ordering::Relaxed);
+                    let absent = survey.absent_read_error();
+                    if let Some(response) = absent.filter(|_| self.file.omits_nil()) {
+                        return Err(smoke_test::missing_nil_error(response));
+                    }
+                    store.has_ambiguous_errors.store(absent.is_some(), Ordering::Relaxed);
                     let passed = result.is_ok().then_some(plan.workload);
                     survey.update(
                         &mut self.unimplemented.lock().unwrap_or_else(PoisonError::into_inner),

@@ -118,3 +118,12 @@ fn a_store_whose_absent_key_is_an_error_is_tested_on_its_written_keys() {
     let kill = SHORT_RUN.replace("--nemesis none", "--schedule 'at 1500ms kill n1 for 100ms'");
     assert_shows(&run(&dir, NAMESPACES, &format!("{kill} {options}")), 1, &["did not recover"]);
 }
+
+#[test]
+fn a_store_file_must_say_how_an_absent_key_is_answered() {
+    let Some(dir) = store("127.0.0.1", PORTS, "forgets") else { return };
+    let file = std::fs::read_to_string(dir.path().join("s.toml")).unwrap();
+    dir.write("s.toml", file.replace(", nil = ['200 = null']", ""));
+    let stopped = run(&dir, NAMESPACES, &format!("{SHORT_RUN} --nodes 1"));
+    assert_shows(&stopped, 4, &["an absent key gives 500 not the leader", "`nil = []`"]);
+}

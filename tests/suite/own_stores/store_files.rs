@@ -223,7 +223,8 @@ fn store_file_errors_include_a_remedy() {
     let requests = good.split_once("[read]").expect("a [read] table").1;
     let good = format!("nodes = [\"{}\"]\n[read]{requests}", node.address);
     for (right, wrong, code, words) in [
-        ("nil = [\"404\"]", "", 0, "in `nil` unless errors look the same: 404"),
+        ("nil = [\"404\"]", "", 4, "add `nil = [\"404\"]` to `[read]`"),
+        ("nil = [\"404\"]", "nil = []", 0, "in `nil` unless errors look the same: 404"),
         ("[\"409\"]", "[]\nok = [\"2xx\", \"409\"]", 4, "responses that mean a mismatch"),
         ("{key}", "{kye}", 2, "mine.toml, line 3: unknown placeholder {kye}; known: {key}"),
         ("[cas]", "[swap]", 2, "unknown field `swap`"),

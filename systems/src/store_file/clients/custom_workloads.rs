@@ -85,7 +85,7 @@ impl TryFrom<CustomOperationFields> for CustomOperation {
             headers: fields.headers.unwrap_or_default(),
             value: fields.value.unwrap_or_default(),
             version: None,
-            nil: fields.nil.unwrap_or_default(),
+            nil: fields.nil,
             ok: fields.ok.unwrap_or_default(),
             fail: fields.fail.unwrap_or_default(),
             elsewhere: fields.elsewhere.unwrap_or_default(),

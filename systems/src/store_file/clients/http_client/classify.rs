@@ -178,7 +178,7 @@ impl<'a> Rules<'a> {
         let may_be_nil = workload.custom().is_some()
             || operation.is_read() && &*operation.f != TRANSACTION
             || &*operation.f == "dequeue";
-        let nils = if may_be_nil { matches("nil", &[&request.nil])? } else { Vec::new() };
+        let nils = if may_be_nil { matches("nil", &[request.nil()])? } else { Vec::new() };
         if let Some(nil) = nils.first() {
             let explains = |nil: &Match, rejection: &Match| {
                 absence.explains((nil.condition, rejection.condition), (response, name))
@@ -253,8 +253,8 @@ impl<'a> Rules<'a> {
     /// Returns whether `response` satisfies a condition that names the status [`ACCEPTED`].
     fn is_accepted_named(&self, response: &Response, name: &dyn Fn(&str) -> String) -> bool {
         let Rules { file, request, .. } = *self;
-        let own = [&request.ok, &request.nil, &request.fail, &request.elsewhere];
-        let mut conditions = own.into_iter().chain([&file.fail, &file.elsewhere]).flatten();
+        let own = [&request.ok, request.nil(), &request.fail, &request.elsewhere];
+        let mut conditions = own.into_iter().chain([&file.fail[..], &file.elsewhere]).flatten();
         conditions
             .any(|condition| condition.names_status(ACCEPTED) && condition.holds(response, name))
     }

@@ -463,6 +463,20 @@ fn read_value(read: &Operation, value: Value) -> Value {
     step.map_or(value, |step| step.value)
 }
 
+/// Returns the error for a `[read]` without `nil`, whose store gives `response` for an absent key.
+pub(crate) fn missing_nil_error(response: &str) -> SystemError {
+    let status = response.split(' ').next().filter(|word| word.parse::<u16>().is_ok());
+    // Other statuses also mean errors, and would turn those into lost writes.
+    let remedy = match status.filter(|status| ["204", "404", "410"].contains(status)) {
+        Some(status) => format!("add `nil = [\"{status}\"]` to `[read]`"),
+        None => "set `nil` in `[read]` to a condition that matches only that response".to_owned(),
+    };
+    setup_error(&format!(
+        "a read of an absent key gives {response}, which counts as an error, so lost data would go \
+         unnoticed; {remedy}, or `nil = []` if errors look the same"
+    ))
+}
+
 fn setup_error(why: &str) -> SystemError {
     SystemError::Missing(format!("the smoke test before the run failed: {why}"))
 }

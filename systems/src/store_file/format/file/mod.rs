@@ -534,6 +534,11 @@ impl File {
         self.operations.keys().map(String::as_str).chain(tables.map(|f| f as &str))
     }
 
+    /// Whether the file has a `[read]` that says nothing about absent keys.
+    pub(crate) fn omits_nil(&self) -> bool {
+        self.read.as_ref().is_some_and(|read| read.nil.is_none())
+    }
+
     /// Whether the operation named `f` is read-only.
     pub(crate) fn is_read(&self, f: &str) -> bool {
         self.operations

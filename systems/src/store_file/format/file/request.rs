@@ -32,9 +32,8 @@ pub(crate) struct Request {
     /// it first. A missing version counts as 0.
     pub(crate) version: Option<Pointer>,
     /// Responses which mean that the key has no value. The conditions are tried in the order `info`,
-    /// `nil`, `elsewhere`, `fail`, `ok`.
-    #[serde(default)]
-    pub(crate) nil: Vec<Condition>,
+    /// `nil`, `elsewhere`, `fail`, `ok`. An empty list says that an absent key looks like an error.
+    pub(crate) nil: Option<Vec<Condition>>,
     /// Responses which mean success. If empty, any 2xx status but 202 does.
     #[serde(default)]
     pub(crate) ok: Vec<Condition>,
@@ -53,6 +52,10 @@ pub(crate) struct Request {
 }
 
 impl Request {
+    pub(crate) fn nil(&self) -> &[Condition] {
+        self.nil.as_deref().unwrap_or_default()
+    }
+
     /// Whether the URL, body or headers use the placeholder `name`.
     pub(crate) fn uses_placeholder(&self, name: &str) -> bool {
         let uses_name = |text: &Template<OperationScope>| text.uses_placeholder(name);

@@ -91,9 +91,12 @@ impl Survey {
         Survey { unproven, slow_failure: timeout * 3 / 4, ..Survey::default() }
     }
 
-    /// Returns whether the smoke test could read only keys that it had written.
-    pub(crate) fn lacks_absent_reads(&self) -> bool {
-        self.missing.iter().any(|missing| matches!(missing, MissingOperation::AbsentRead(_)))
+    /// Returns the error of a read of an absent key, if the smoke test could read only written ones.
+    pub(crate) fn absent_read_error(&self) -> Option<&str> {
+        self.missing.iter().find_map(|missing| match missing {
+            MissingOperation::AbsentRead(error) => Some(error.as_str()),
+            _ => None,
+        })
     }
 
     /// Adds the result to the operations that are `known` to be missing. If the smoke test has

@@ -193,7 +193,7 @@ async fn errors_for_absent_keys_are_recognised_however_late_a_write_shows() {
         let mut survey = Survey::new(workloads(), AMPLE_TIME);
         let deadline = Instant::now() + AMPLE_TIME;
         let result = run(&mut client, WorkloadName::default(), false, deadline, &mut survey).await;
-        assert!(result.is_ok() && survey.lacks_absent_reads(), "{late_reads}: {result:?}");
+        assert!(result.is_ok() && survey.absent_read_error().is_some(), "{late_reads}: {result:?}");
     }
 }
 
