@@ -269,7 +269,12 @@ fn run_comparison(arguments: &CompareArguments, resolved: &Resolved) -> Result<E
         return Ok(exit);
     }
     let reproduce = reproduce_command(options, resolved);
-    let comparison = Comparison::new(mode, shared.clone(), reproduce, summaries);
+    let mut comparison = Comparison::new(mode, shared.clone(), reproduce, summaries);
+    for name in candidates.iter().map(|candidate| as_given(&candidate.profile.name)) {
+        if comparison.standings.iter().all(|store| store.name != name) {
+            comparison.missing_stores.push(name.to_owned());
+        }
+    }
     let (data, page) = (place.join(DATA_FILE), place.join(PAGE_FILE));
     // With `--json`, the text goes to standard error, which may not be a terminal.
     let look = if arguments.json { plain_look() } else { look() };

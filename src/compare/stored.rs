@@ -37,6 +37,8 @@ pub(crate) struct StoredComparison {
     digest: String,
     /// The command that repeats the comparison.
     pub(crate) reproduce: String,
+    #[serde(default)]
+    missing_stores: Vec<String>,
     standings: Vec<StoredSummary>,
     /// Whether the seed chose the stores' settings.
     #[serde(default)]
@@ -89,10 +91,12 @@ impl StoredComparison {
         format!("comparison of {}", names.join(" and "))
     }
 
-    /// Returns the worst verdict of any store.
+    /// Returns the worst verdict of any store, which is at least UNKNOWN if runs are missing.
     pub(crate) fn verdict(&self) -> VerdictKind {
-        let verdicts = self.standings.iter().map(|store| store.verdict);
-        verdicts.fold(VerdictKind::Valid, VerdictKind::worst)
+        let is_finished = self.missing_stores.is_empty()
+            && self.standings.iter().all(|store| store.runs.len() as u64 >= self.plan.runs);
+        let of_plan = if is_finished { VerdictKind::Valid } else { VerdictKind::Unknown };
+        self.standings.iter().map(|store| store.verdict).fold(of_plan, VerdictKind::worst)
     }
 
     /// Computes the comparison again. Fails if a run is missing and cannot be simulated.
@@ -111,7 +115,8 @@ impl StoredComparison {
         }
         let comparison =
             Comparison::new(self.manner, self.plan.clone(), self.reproduce.clone(), summaries);
-        Ok(Comparison { digest: self.digest.clone(), ..comparison })
+        let missing_stores = self.missing_stores.clone();
+        Ok(Comparison { digest: self.digest.clone(), missing_stores, ..comparison })
     }
 
     fn simulate(&self, place: &Path) -> Result<Vec<StoreSummary>, Failure> {

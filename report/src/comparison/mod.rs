@@ -44,7 +44,7 @@ pub fn format_comparison(comparison: &Comparison, look: &Look) -> Styled {
     }
     let failures = stores.iter().filter(|store| store.verdict != VerdictKind::Valid);
     let failures: Vec<&StoreSummary> = failures.collect();
-    if failures.is_empty() {
+    if comparison.verdict() == VerdictKind::Valid {
         let message = format!("every store {}", describe_met_guarantees(stores));
         out += look.labelled(Ink::Good, VerdictKind::Valid.as_str(), &message);
     }
@@ -52,6 +52,9 @@ pub fn format_comparison(comparison: &Comparison, look: &Look) -> Styled {
         let ink = if store.verdict == VerdictKind::Violation { Ink::Bad } else { Ink::Open };
         out +=
             look.labelled(ink, store.verdict.as_str(), &format!("{}: {}", store.label, store.why));
+    }
+    if let Some(gaps) = comparison.unfinished() {
+        out += look.labelled(Ink::Open, VerdictKind::Unknown.as_str(), &gaps);
     }
     out
 }

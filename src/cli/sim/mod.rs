@@ -18,6 +18,7 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use rashomon_campaign::internal::options::parse_seeds;
 use rashomon_campaign::internal::output::OutputKind;
+use rashomon_checker::VerdictKind;
 use rashomon_checker::internal::common::text::quote;
 use rashomon_harness::internal::run::fault_log::SEQUENCE;
 use rashomon_harness::internal::search::campaign::plan::Shard;
@@ -300,6 +301,7 @@ fn run_seed_range(settings: &Settings, arguments: &SimArguments) -> CommandResul
         print_stderr!("this shard is empty: there are fewer seeds than shards");
         return Ok(Exit::Valid);
     };
+    let planned = (seeds.end() - seeds.start()).saturating_add(1);
     let progress = Progress::begin(&seeds, done.clone());
     let explored = explore_and_survey(settings, seeds, options);
     progress.end();
@@ -311,9 +313,15 @@ fn run_seed_range(settings: &Settings, arguments: &SimArguments) -> CommandResul
     let elapsed = started.elapsed();
     let out = arguments.out.as_deref();
     let saved = exploration.first.as_mut().map_or(Exit::Valid, |first| save_run(first, out, false));
-    let summary = Summary::of(exploration, survey);
+    let mut summary = Summary::of(exploration, survey);
+    let finished = summary.coverage.seeds;
+    let incomplete = (signals.exit().is_some() && finished < planned)
+        .then(|| format!("interrupted after {finished} of {planned} seeds"));
+    if incomplete.is_some() {
+        summary.verdict = summary.verdict.worst(VerdictKind::Unknown);
+    }
     print_speed(summary.coverage.virtual_ns, summary.coverage.events, elapsed);
-    summary::print_summary(&summary, None, arguments.json);
+    summary::print_summary(&summary, incomplete.as_deref(), arguments.json);
     let mut exit = saved.worst(summary.verdict.into());
     let written = match (arguments.shard, out, signals.exit()) {
         (Some(shard), Some(out), None) => all.write_result(out, shard, &summary),

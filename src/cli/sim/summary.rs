@@ -116,7 +116,7 @@ pub(super) fn describe_scenario(scenario: &Scenario) -> String {
     ])])
 }
 
-/// Prints `summary` as text or JSON. `incomplete` names the shards that are missing.
+/// Prints `summary` as text or JSON. `incomplete` says which seeds or shards are missing.
 pub(super) fn print_summary(summary: &Summary, incomplete: Option<&str>, json: bool) {
     if json {
         return print_results(summary);

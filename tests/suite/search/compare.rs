@@ -565,3 +565,22 @@ fn the_lag_of_a_restarted_node_is_measured_whatever_the_store_claims() {
         assert!(lag.as_u64() > Some(2_500_000_000), "{}", run.stderr);
     }
 }
+
+#[test]
+fn a_comparison_that_lacks_a_store_or_a_run_is_never_valid() {
+    let dir = TestDir::new();
+    let command = "compare eventual single --sim --seed 7 --nodes 3 --time-limit 1s --rate 50 \
+                   --nemesis none --workload register --runs 2 --json";
+    let whole = data(&dir.rashomon(&command.split(' ').collect::<Vec<_>>()));
+    let file = dir.latest_run().join("comparison.json");
+    let mut without_store = whole.clone();
+    without_store["standings"].as_array_mut().unwrap().pop();
+    without_store["missing_stores"] = serde_json::json!(["single"]);
+    let mut without_run = whole.clone();
+    without_run["standings"][1]["runs"].as_array_mut().unwrap().pop();
+    for (stored, code) in [(whole, 0), (without_store, 3), (without_run, 3)] {
+        fs::write(&file, stored.to_string()).unwrap();
+        let report = dir.rashomon(&["report", "runs/latest"]);
+        assert_eq!(report.code(), Some(code), "{}", report.full_output());
+    }
+}

@@ -53,6 +53,9 @@ pub struct Comparison {
     pub digest: String,
     /// The command that repeats the comparison.
     pub reproduce: String,
+    /// The stores that were to be compared, but have no results.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub missing_stores: Vec<String>,
     /// The results of each store, in command-line order.
     pub standings: Vec<StoreSummary>,
     /// Summary sentences: one entry per store.
@@ -80,16 +83,26 @@ impl Comparison {
         }
         let sentences = tradeoff::sentences(&standings, manner);
         let (schema, digest) = (Self::SCHEMA, plan.digest());
-        Comparison { schema, manner, plan, digest, reproduce, standings, sentences }
+        let missing_stores = Vec::new();
+        Comparison { schema, manner, plan, digest, reproduce, missing_stores, standings, sentences }
     }
 
-    /// Returns the worst verdict of any store.
+    /// Returns the worst verdict of any store, which is at least UNKNOWN if runs are missing.
     pub fn verdict(&self) -> VerdictKind {
-        worst_verdict(&self.standings)
+        let of_plan = self.unfinished().map_or(VerdictKind::Valid, |_| VerdictKind::Unknown);
+        self.standings.iter().map(|store| store.verdict).fold(of_plan, VerdictKind::worst)
     }
-}
 
-/// Returns the worst verdict of any store.
-pub fn worst_verdict(summaries: &[StoreSummary]) -> VerdictKind {
-    summaries.iter().map(|store| store.verdict).fold(VerdictKind::Valid, VerdictKind::worst)
+    /// Says which of the planned runs are missing, if any are.
+    pub fn unfinished(&self) -> Option<String> {
+        let mut gaps: Vec<String> =
+            self.missing_stores.iter().map(|store| format!("{store} has no results")).collect();
+        for store in &self.standings {
+            let (finished, planned) = (store.runs.len() as u64, self.plan.runs);
+            if finished < planned {
+                gaps.push(format!("{} has {finished} of {planned} runs", store.label));
+            }
+        }
+        (!gaps.is_empty()).then(|| format!("the comparison is unfinished: {}", gaps.join(", ")))
+    }
 }

@@ -9,10 +9,10 @@ use std::path::Path;
 
 use rashomon_checker::VerdictKind;
 use rashomon_checker::internal::common::sort;
+use rashomon_harness::internal::search::comparison::Comparison;
 use rashomon_harness::internal::search::comparison::anomalies::AnomalyCount;
 use rashomon_harness::internal::search::comparison::hierarchy::Example;
 use rashomon_harness::internal::search::comparison::summary::StoreSummary;
-use rashomon_harness::internal::search::comparison::{Comparison, worst_verdict};
 use rashomon_harness::internal::text::figures::many;
 
 use super::counterexample::displayed_operations::{self, DisplayedOperation};
@@ -40,6 +40,7 @@ pub fn render(comparison: &Comparison, place: &Path) -> String {
         let word = store.verdict.as_str();
         blocks.push(Block::lead(format!("{word}: {}: {}", store.label, store.why)));
     }
+    blocks.extend(comparison.unfinished().map(|gaps| Block::lead(format!("UNKNOWN: {gaps}"))));
     blocks.extend(faultless_note(stores).map(|note| Block::note(format!("Note: {note}."))));
     blocks.push(chart(|page| requests::draw_requests_over_time(page, comparison)));
     blocks.extend(sections::warnings(stores));
@@ -57,7 +58,7 @@ pub fn render(comparison: &Comparison, place: &Path) -> String {
     }
     blocks.push(runs_section(comparison, place));
 
-    let verdict = verdict(stores);
+    let verdict = comparison.verdict();
     let met = format!("Every store {}", crate::comparison::describe_met_guarantees(stores));
     let about = match verdict {
         VerdictKind::Valid => &met,
@@ -68,11 +69,6 @@ pub fn render(comparison: &Comparison, place: &Path) -> String {
     let heading = headline(stores);
     let frame = Frame { title: &names, verdict, heading: &heading, about: about.into(), class: "" };
     frame.around(&blocks)
-}
-
-/// Returns the worst verdict of any store.
-fn verdict(summaries: &[StoreSummary]) -> VerdictKind {
-    worst_verdict(summaries)
 }
 
 /// Returns the chart that `draw` writes.
