@@ -30,6 +30,7 @@ pub(crate) mod guarantees;
 pub(crate) mod input;
 pub(crate) mod outcomes;
 mod report;
+pub(crate) mod run_markers;
 pub(crate) mod spec;
 #[cfg(feature = "stream")]
 pub(crate) mod stream;

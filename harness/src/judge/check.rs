@@ -12,6 +12,7 @@ use rashomon_checker::internal::verdict::check::self_checked;
 use rashomon_checker::internal::verdict::error::EvaluationError;
 use rashomon_checker::internal::verdict::finding::Findings;
 use rashomon_checker::internal::verdict::guarantees::has_provisional_violation;
+use rashomon_checker::internal::verdict::run_markers;
 use rashomon_checker::internal::verdict::spec::Extra;
 use rashomon_checker::verdict::{Guarantees, Limit, ModelProgram, Report};
 use rashomon_checker::{History, Options, Spec, VerdictKind};
@@ -104,7 +105,9 @@ pub fn judge(
     recovery: Recovery,
     stopped_by: Option<&str>,
 ) -> Result<Judged, EvaluationError> {
-    let judged = judge_file(plan, directory, (recovery, Findings::default()), &Scope::live())?;
+    let history = load_file(&directory.history(), ReadOptions::default())?.history;
+    let findings = run_markers::missing_end(history.named_events()).into_iter().collect();
+    let judged = check_history(plan, history, (recovery, findings), &Scope::live())?;
     complete(judged, directory, stopped_by)
 }
 

@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use rashomon_checker::internal::verdict::finding::{Finding, FindingKind, Findings};
+use rashomon_checker::internal::verdict::run_markers;
 use rashomon_nemesis::internal::os::shortage::{
     Shortage, WANTED_OPEN_FILES, raise_open_file_limit,
 };
@@ -299,6 +300,7 @@ pub(crate) async fn run_and_record(
     control.recorder.get_or_init(|| recorder.clone());
     tally.began.get_or_init(|| recorder.began());
     cluster.read().await.begin(recorder.began());
+    recorder.record(fault_log::run_marker(plan.workload, run_markers::BEGIN));
     if control.has_unstated_clocks == Some(true) {
         recorder.record(fault_log::unstated_clocks());
     }
@@ -380,9 +382,7 @@ pub(crate) async fn run_and_record(
     final_findings.extend(recovery.finding().map(|finding| with_panic(finding, directory)));
     final_findings.extend(failure.as_ref().map(run_failure_finding));
     final_findings.into_iter().for_each(|finding| journal.record_finding(finding));
-    if plan.workload.is_self_checked() {
-        recorder.record(fault_log::commands_marker(true));
-    }
+    recorder.record(fault_log::run_marker(plan.workload, run_markers::END));
     let mut findings = journal.findings();
     if let (Err(lost), None) = (recorder.finish(), &failure) {
         findings.add(run_failure_finding(failure.insert(lost.into())));

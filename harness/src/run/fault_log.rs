@@ -15,6 +15,7 @@ use rashomon_checker::internal::history::event::{Event, EventType, Process};
 use rashomon_checker::internal::verdict::check::self_checked::SELF_CHECKED;
 use rashomon_checker::internal::verdict::finding::Finding;
 use rashomon_checker::internal::verdict::guarantees::assumptions::UNSTATED_CLOCKS;
+use rashomon_checker::internal::verdict::run_markers;
 use rashomon_nemesis::internal::language::action::Resolved;
 use rashomon_nemesis::internal::language::directive::Directive;
 use rashomon_nemesis::internal::language::fault::Fault;
@@ -26,6 +27,7 @@ use super::entry::Entry;
 use super::node_names::{NodeNames, replace_words};
 use crate::facts::faults::Observed;
 use crate::migrate;
+use crate::workload::name::WorkloadName;
 
 /// A fault, from injection to healing.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -365,14 +367,10 @@ pub(crate) fn unstated_clocks() -> Entry {
     non_client_entry("monitor", UNSTATED_CLOCKS, Value::Nil)
 }
 
-/// Returns the history entry that marks the beginning or the end of a run whose commands check the
-/// store themselves.
-pub(crate) fn commands_marker(is_end: bool) -> Entry {
-    non_client_entry(
-        Finding::PROCESS,
-        SELF_CHECKED,
-        Value::text(if is_end { "end" } else { "begin" }),
-    )
+/// Returns the history entry that marks the `edge` of a run of `workload`: its beginning or its end.
+pub(crate) fn run_marker(workload: WorkloadName, edge: &str) -> Entry {
+    let f = if workload.is_self_checked() { SELF_CHECKED } else { run_markers::RUN };
+    non_client_entry(Finding::PROCESS, f, Value::text(edge))
 }
 
 /// Returns the history entry for a problem that the run found, such as a node crash. `rashomon

@@ -139,7 +139,8 @@ fn a_killed_harness_leaves_no_process_and_a_readable_history() {
 
     let history = dir.latest_run().join("history.jsonl");
     let check = dir.rashomon(&["check".as_ref(), history.as_os_str()]);
-    assert_eq!(check.code(), Some(0), "{}", check.full_output());
+    assert_eq!(check.code(), Some(3), "{}", check.full_output());
+    assert!(check.stdout.contains("ends before the run did"), "{}", check.full_output());
 }
 
 /// A long run compresses its history in blocks, about once a second.
@@ -164,7 +165,8 @@ fn a_killed_long_run_leaves_a_readable_compressed_history() {
         compressed.truncate(compressed.len() - truncated_bytes);
         fs::write(&history, &compressed).expect("the file is writable");
         let check = dir.rashomon(&["check".as_ref(), history.as_os_str()]);
-        assert_eq!(check.code(), Some(0), "{}", check.full_output());
+        assert_eq!(check.code(), Some(3), "{}", check.full_output());
+        assert!(check.stdout.contains("ends before the run did"), "{}", check.full_output());
     }
 }
 

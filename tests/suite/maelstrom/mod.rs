@@ -467,7 +467,7 @@ for count, line in enumerate(sys.stdin):
 #[test]
 fn a_cut_that_blocks_nothing_has_no_effect_and_only_silent_nodes_pass_without_one() {
     // The nodes send their one message before the first cut.
-    let node = r#"#!/usr/bin/env python3
+    let node = r#"
 import json, sys
 for line in sys.stdin:
     message = json.loads(line)

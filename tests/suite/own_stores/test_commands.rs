@@ -112,7 +112,7 @@ fn valid_needs_a_command_that_passes_after_the_fault() {
     // A history that lacks its end may lack a failure too.
     let history = read(&dir, "history.jsonl");
     dir.write("cut.jsonl", &history[..=history.trim_end().rfind('\n').unwrap()]);
-    expect(&dir, "check cut.jsonl", 3, &["ends before the commands did"]);
+    expect(&dir, "check cut.jsonl", 3, &["ends before the run did"]);
 }
 
 #[test]

@@ -2,6 +2,9 @@
 
 use std::fs;
 
+use rashomon_checker::{Spec, VerdictKind};
+use rashomon_harness::internal::plan::file::Claims;
+
 use super::mock::{Behaviour, Faults, Mock};
 use super::words;
 use crate::support::TestDir;
@@ -122,6 +125,28 @@ fn a_single_node_has_no_convergence_to_check() {
         "--nodes 1 --nemesis none --time-limit 1s --rate 50 --expect convergence,no-lost-writes";
     let run = dir.rashomon(&words(&format!("test --store eventual:r=1,w=1 {options}")));
     assert_eq!(run.code(), Some(0), "{}", run.full_output());
-    let plan = std::fs::read_to_string(dir.latest_run().join("plan.toml")).unwrap();
+    let plan = fs::read_to_string(dir.latest_run().join("plan.toml")).unwrap();
     assert!(plan.contains("no-lost-writes") && !plan.contains("convergence"), "{plan}");
+}
+
+#[test]
+fn the_history_of_a_valid_run_is_unknown_wherever_it_is_cut() {
+    let dir = TestDir::new();
+    let test = "test --store eventual --nodes 3 --nemesis none --time-limit 1s --rate 40 --seed 1";
+    let run = dir.rashomon(&words(test));
+    assert_eq!(run.code(), Some(0), "{}", run.full_output());
+    let path = dir.latest_run().join("history.jsonl");
+    let spec = Claims::beside(&path).unwrap().expect("a plan").apply(Spec::new());
+    let history = fs::read_to_string(&path).unwrap();
+    let lines: Vec<&str> = history.split_inclusive('\n').collect();
+    for length in 1..=lines.len() {
+        fs::write(&path, lines[..length].concat()).unwrap();
+        let expected =
+            if length == lines.len() { VerdictKind::Valid } else { VerdictKind::Unknown };
+        let whole = spec.check_file(&path).unwrap();
+        let mut stream = spec.follow_file(&path).unwrap();
+        while stream.poll().unwrap().is_some() {}
+        let streamed = stream.finish().unwrap();
+        assert_eq!([whole.verdict(), streamed.verdict()], [expected; 2], "{length} lines");
+    }
 }

@@ -558,6 +558,9 @@ impl Report {
 
     /// Attaches the checked history to the report, with warnings about its `file`.
     fn attach_history(&mut self, file: String, Loaded { history, format, warnings }: Loaded) {
+        if let Some(finding) = super::run_markers::missing_end(history.named_events()) {
+            self.add(finding);
+        }
         let of_file = warnings.iter().map(|it| it.message_with_excerpt(&history.first_skipped));
         self.warnings.splice(..0, of_file.chain(history.file_warnings.iter().cloned()));
         self.reading.splice(..0, history.reading.lines());

@@ -35,6 +35,7 @@ use super::guarantees::LINEARIZABLE;
 use super::input::subject::Subject;
 use super::outcomes::OutcomeCounter;
 use super::report::Report;
+use super::run_markers;
 use super::spec::{Spec, unreadable};
 use crate::history::error::{Problem, ReadError};
 use crate::history::event::{Event, EventType, Process};
@@ -87,6 +88,7 @@ struct PerKeyCheck {
     growing: Growing,
     counter: OutcomeCounter,
     recorded: Findings,
+    last_marker: Option<Event>,
     ties: TieMonitor,
     /// The argument of each client's pending update, for the model `kv`.
     arguments: FxHashMap<Process, Value>,
@@ -199,6 +201,9 @@ impl PerKeyCheck {
             self.counter.add(event);
             self.ties.observe_event(event);
             self.recorded.extend(Finding::of_event(event));
+            if run_markers::is_marker(event) {
+                self.last_marker = Some(event.clone());
+            }
         }
         // `system` is set only for a history that the test harness wrote, which is always in the
         // standard format.
@@ -231,6 +236,7 @@ impl PerKeyCheck {
         let (name, began) = (source.name.clone(), Instant::now());
         let last = self.growing.check_last_line().ok()?;
         self.record_events(&last, source).ok()?;
+        self.recorded.extend(run_markers::missing_end(self.last_marker.as_slice()));
         let PerKeyCheck { model, growing, counter, recorded, ties, .. } = self;
         let ((operations, keys), outcomes) = (growing.size(), counter.outcomes().clone());
         // If there are no operations, let the whole-file reader report what is wrong.
@@ -323,6 +329,7 @@ impl Stream {
                     growing,
                     counter,
                     recorded,
+                    last_marker: None,
                     ties,
                     arguments,
                 }))

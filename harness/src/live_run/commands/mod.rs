@@ -36,7 +36,6 @@ use super::live::Watcher;
 use crate::judge::warnings;
 use crate::plan::Plan;
 use crate::plan::streams::{Stream, stream};
-use crate::run::fault_log;
 use crate::run::live_hooks::RunStatus;
 use crate::run::machine::Run;
 use crate::run_files::run_dir::RunDir;
@@ -231,9 +230,6 @@ impl<'a> CommandWorkload<'a> {
     pub(super) fn begin(&mut self, run: &mut Run, journal: &FindingLog) {
         run.start_without_faults(self.quiet_period.1.saturating_sub(self.quiet_period.0.elapsed()));
         self.pool.properties.origin = Some(journal.recorder.began());
-        if self.plan.workload.is_self_checked() {
-            journal.recorder.record(fault_log::commands_marker(false));
-        }
         self.record_findings(journal);
     }
 
