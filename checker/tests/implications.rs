@@ -197,7 +197,9 @@ fn no_guarantee_of_registers_is_violated_while_a_stronger_one_holds() {
 #[ignore = "gate"]
 fn no_guarantee_of_transactions_is_violated_while_a_stronger_one_holds() {
     let mut losses = 0;
-    for seed in 0..cases(20_000) {
+    // Each case is checked at every level.
+    let count = if rashomon_prerequisite::IS_SLOW_TIER { 20_000 } else { 250 };
+    for seed in 0..count {
         let form = [Form::RegisterTransactions, Form::ListTransactions][seed as usize % 2];
         let operations = generate(form, seed);
         let text = to_text(form, &operations);

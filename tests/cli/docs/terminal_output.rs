@@ -241,7 +241,7 @@ fn a_campaign_with_one_kind_of_violation() {
 }
 
 #[test]
-#[ignore = "gate"]
+#[ignore = "slow tier"]
 fn a_campaign_with_several_kinds_of_violation() {
     let stores = "--store raft,single --bug stale-read,amnesia";
     let output =

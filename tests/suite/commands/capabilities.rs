@@ -85,6 +85,7 @@ fn every_command_narrows_its_defaults_to_an_external_store_without_cas() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn warnings_name_an_outage_and_a_fault_without_effect() {
     let Some(dir) = TestDir::with(&[Need::Sandbox, Need::Python]).map(with_guide_files) else {
         return;

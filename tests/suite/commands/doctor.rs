@@ -59,6 +59,7 @@ fn doctor_probes_faults_and_explains_unavailable_ones() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn the_store_option_limits_doctor_to_what_that_store_needs() {
     let Some(dir) = TestDir::with(&[Need::Sandbox]) else { return };
     let raft = findings(&dir.rashomon(&["doctor", "--store", "raft", "--json"]));

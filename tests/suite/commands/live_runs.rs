@@ -71,6 +71,7 @@ fn paxos_under_partitions_and_kills_is_valid() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_single_node_recovers_all_data_after_a_kill() {
     let dir = TestDir::new();
     let run = dir.rashomon(&["test", "--store", "single", "--time-limit", "5s", "--seed", "2"]);

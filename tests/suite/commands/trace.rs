@@ -83,6 +83,7 @@ fn wrong_vector_clocks_are_a_violation_and_invalid_traces_are_errors() {
 
 /// A killed process still leaves a trace, and continues that trace after a restart.
 #[test]
+#[ignore = "slow tier"]
 fn killed_live_nodes_leave_consistent_traces() {
     let dir = TestDir::new();
     let run = dir.rashomon(&[

@@ -72,6 +72,7 @@ cells! {
         "command=test access=program driver=template workload=lock fault=full-disk \
          leader=without-term cas=missing data=confined durability=sendfile followers=redirect \
          start=slow process=forked";
+    #[ignore = "slow tier"]
     a_hunt: Valid, seed 740,
         "command=hunt access=tables workload=lease fault=random-pause format=rash \
          leader=undeclared data=working-directory durability=fsync reply=found start=slow \
@@ -114,6 +115,7 @@ cells! {
         "command=compare access=external workload=set fault=inject user=ordinary cas=missing \
          data=private-directory compose=yes bug=damaged-value durability=rwf-dsync reply=late \
          followers=redirect encoding=gzip members=strict start=slow process=forked";
+    #[ignore = "slow tier"]
     lost_writes: ShowsBug, seed 750,
         "command=test access=external workload=delete fault=default user=ordinary \
          data=working-directory compose=yes tls=yes bug=lost-write durability=syncfs \

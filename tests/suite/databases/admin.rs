@@ -77,6 +77,7 @@ fn postgres_admin_actions_succeed_with_varied_statements() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn redis_admin_actions_succeed_on_one_node() {
     let actions = ["rewrite-aof", "snapshot", "change-setting"];
     assert_actions_succeed("redis:snapshots=frequent", &actions, &["--nodes", "1"]);

@@ -116,6 +116,7 @@ fn stale_serializable_reads_of_etcd_are_caught() {
 
 /// The user's configuration applies, except for names, addresses and paths.
 #[test]
+#[ignore = "slow tier"]
 fn etcd_runs_with_the_configuration_of_the_user() {
     let Some(dir) = TestDir::for_database("etcd") else { return };
     let config = "name: mine\nheartbeat-interval: 50 # ms\nelection-timeout: 500\n\

@@ -29,6 +29,7 @@ fn reproduce(results: &Value) -> &str {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_live_run_keeps_its_interval_when_repeated() {
     let dir = TestDir::new();
     let command = "test --store eventual --nodes 3 --rate 50 --time-limit 2s --seed 1";

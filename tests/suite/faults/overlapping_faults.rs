@@ -3,6 +3,7 @@
 use crate::support::TestDir;
 
 #[test]
+#[ignore = "slow tier"]
 fn a_timed_fault_heals_without_healing_overlapping_faults() {
     let dir = TestDir::new();
     let schedule = "at 0.2s kill n1; at 0.3s kill n2 for 0.2s; at 0.6s pause n3, n4; \

@@ -41,6 +41,7 @@ fn data_that_only_a_follower_has_lost_is_found() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_failed_hand_over_is_no_violation() {
     assert_rotation("forget", "false", &["--schedule", KILL], 0, "n2 n3");
 }

@@ -62,6 +62,7 @@ fn a_simulated_cycle_repeats_with_random_waits_and_awaits_its_membership_change(
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn an_unfinished_sequence_is_a_warning_and_not_a_fault() {
     let dir = TestDir::new();
     let test = "test --store single --rate 50 --time-limit 1s";

@@ -419,6 +419,7 @@ fn durable_nodes_of_other_workloads_survive_kills_and_pauses() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_kill_exposes_state_that_is_kept_in_memory() {
     let Some(dir) = with_node(DURABLE) else { return };
     let test = |seconds: u32| {

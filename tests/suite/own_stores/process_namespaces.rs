@@ -108,6 +108,7 @@ impl Project {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_service_sees_only_its_own_processes() {
     let Some(project) = Project::new() else { return };
     let services = r#"

@@ -471,6 +471,7 @@ fn the_printed_command_repeats_the_violation() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_busy_machine_minimises_as_far_as_an_idle_one() {
     fn minimised<const FLAW: u8>() -> String {
         let schedule = "at 200ms pause n1 for 100ms; at 500ms cut n2 | rest for 100ms; \

@@ -105,6 +105,7 @@ fn the_suggested_declaration_excuses_an_outage_and_is_kept_in_the_plan() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_declared_outage_hides_neither_another_test_nor_a_failure_after_the_recovery() {
     let dir = suite(
         r#"if [ -z "$answer" ]; then report $(fails a refused) $(fails b 'lost a write')

@@ -97,6 +97,7 @@ fn stale_reads_are_no_second_bug_whatever_the_workload_calls_its_reads() {
 }
 
 #[test]
+#[ignore = "slow tier"]
 fn a_known_stale_read_does_not_hide_a_later_bug_in_writes() {
     let Some(dir) = project() else { return };
     dir.write("known.toml", "[[issue]]\nname = 'n'\nsymptom = 'stale-read'\n");
