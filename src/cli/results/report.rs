@@ -49,6 +49,12 @@ fn report(path: &Path, arguments: &ReportArguments) -> Result<Exit, Failure> {
     if path.as_os_str() == "-" || !path.is_dir() || RunDir::open(path).history().is_file() {
         return html_report::run(path, output, &arguments.spec_arguments);
     }
+    if RunDir::open(path).plan().is_file() {
+        let path = one_line(path.display());
+        return Err(
+            format!("{path} has no history: the run ended before its workload began").into()
+        );
+    }
     let is_comparison = path.join(compare::DATA_FILE).is_file();
     let latest = path.join("latest");
     // A campaign and a sharded range of seeds also link to their latest run.

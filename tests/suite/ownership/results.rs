@@ -153,3 +153,13 @@ fn a_run_whose_directory_is_deleted_is_not_valid() {
 fn a_campaign_whose_directory_is_deleted_is_not_valid() {
     assert_exits_without_its_directory("campaign --repeat 2 --jobs 1", "ok", &[3, 4]);
 }
+
+#[test]
+fn the_report_of_a_run_that_never_began_says_so() {
+    let Some(machine) = machine_after_a_pass() else { return };
+    machine.write_store("broken.toml", "false {address}", "");
+    assert_exits(&machine.run("", &format!("test --store broken.toml {ONE_NODE}")), &[4]);
+    let report = machine.run("", "report runs/latest");
+    assert_exits(&report, &[2]);
+    assert!(report.stderr.contains("ended before its workload"), "{}", report.full_output());
+}
