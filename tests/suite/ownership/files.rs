@@ -217,3 +217,14 @@ fn a_flag_opts_commands_out() {
     test_command(&machine, "--no-confine");
     assert_eq!(machine.read("project/app.db"), "lost\n");
 }
+
+#[test]
+fn a_confined_node_can_always_write_to_its_tmpdir() {
+    for network in [Namespaces, Loopback] {
+        let Some(machine) = Machine::new(network, &[]) else { continue };
+        let start = format!("touch $TMPDIR/socket && exec {NODE}");
+        machine.write_store("project/store.toml", &start, "");
+        let test = format!("test --store store.toml {ONE_NODE} --time-limit 1s");
+        assert_exits(&machine.run("cd project; unset TMPDIR", &test), &[0]);
+    }
+}

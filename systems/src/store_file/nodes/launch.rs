@@ -59,7 +59,8 @@ fn address_of(node: Node, endpoints: &Endpoints) -> IpAddr {
 /// `storage`, if any. It also finds them at a fixed path, because a Compose file has no placeholders.
 fn share_certificates(container: &mut Container, storage: PathBuf) -> io::Result<()> {
     let Ok(files) = std::fs::read_dir(&storage) else { return Ok(()) };
-    for file in files {
+    // Root can read them already. Without namespaces, an ordinary user cannot change their owner.
+    for file in files.filter(|_| container.owner != (0, 0)) {
         std::os::unix::fs::chown(file?.path(), Some(container.owner.0), Some(container.owner.1))?;
     }
     if container.working_directory.is_some() {
@@ -187,6 +188,9 @@ impl StoreFileCluster {
                     script.insert_str(0, &format!("export {name}={path}; "));
                 }
             }
+        } else if self.file.confines() && self.file.topology.node(endpoint.node).image.is_none() {
+            // The error for a denied write recommends this variable.
+            script.insert_str(0, "export TMPDIR=\"${TMPDIR:-/tmp}\"; ");
         }
         Ok(vec![SHELL.into(), "-c".into(), script.into(), directory.into()])
     }
