@@ -4,6 +4,7 @@
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 use rashomon_harness::internal::run::orders::Member;
+use rashomon_harness::internal::system::obstacle::Obstacle;
 use rashomon_harness::system::Unsettled;
 use rashomon_nemesis::Node;
 use rashomon_stores::replica::{NodeId, Role, Status};
@@ -14,8 +15,10 @@ use rashomon_stores::replica::{NodeId, Role, Status};
 /// # Errors
 /// Describes the first difference.
 pub fn agree(statuses: &[(Node, Option<Status>)]) -> Result<(), Unsettled> {
-    first_difference(statuses)
-        .map_or(Ok(()), |why| Err(Unsettled { why, state: progress_hash(statuses) }))
+    let Some(why) = first_difference(statuses) else { return Ok(()) };
+    let all_answer = statuses.iter().all(|(_, status)| status.is_some());
+    let kind = if all_answer { Obstacle::Disagreement } else { Obstacle::Unavailable };
+    Err(Unsettled { kind, why, state: progress_hash(statuses) })
 }
 
 fn first_difference(statuses: &[(Node, Option<Status>)]) -> Option<String> {

@@ -40,6 +40,7 @@ pub mod verdict {
     pub mod guarantees { pub use crate::verdict::guarantees::*; }
     pub mod input { pub use crate::verdict::input::*; }
     pub mod outcomes { pub use crate::verdict::outcomes::*; }
+    pub mod process_exit { pub use crate::verdict::process_exit::*; }
     pub mod run_markers { pub use crate::verdict::run_markers::*; }
     pub mod spec { pub use crate::verdict::spec::*; }
     #[cfg(feature = "stream")]

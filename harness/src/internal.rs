@@ -5,7 +5,6 @@ pub mod client { pub use crate::client::*; }
 pub mod embedded {
     pub mod in_process { pub use crate::embedded::in_process::*; }
 }
-pub mod facts { pub use crate::facts::*; }
 pub mod judge {
     pub mod cause { pub use crate::judge::cause::*; }
     pub mod caveat { pub use crate::judge::caveat::*; }
@@ -20,6 +19,7 @@ pub mod logs { pub use crate::logs::*; }
 pub mod migrate { pub use crate::migrate::*; }
 pub mod operation {
     pub mod functions { pub use crate::operation::functions::*; }
+    pub mod mismatch { pub use crate::operation::mismatch::*; }
     pub mod transaction { pub use crate::operation::transaction::*; }
 }
 pub mod plan {
@@ -34,6 +34,7 @@ pub mod plan {
 }
 pub mod results {
     pub mod messages { pub use crate::results::messages::*; }
+    pub mod note { pub use crate::results::note::*; }
     pub mod remarks { pub use crate::results::remarks::*; }
     pub mod statistics { pub use crate::results::statistics::*; }
 }
@@ -54,6 +55,7 @@ pub mod run {
 pub mod run_files { pub use crate::run_files::*; }
 pub mod search { pub use crate::search::*; }
 pub mod system {
+    pub mod obstacle { pub use crate::system::obstacle::*; }
     pub mod client_state { pub use crate::system::client_state::*; }
     pub mod cluster_state { pub use crate::system::cluster_state::*; }
     pub mod command_environment { pub use crate::system::command_environment::*; }

@@ -29,7 +29,6 @@
 
 mod client;
 pub mod embedded;
-mod facts;
 pub mod judge;
 #[cfg(test)]
 mod layers;

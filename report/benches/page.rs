@@ -81,6 +81,7 @@ fn check_and_render(file: &Path) -> String {
         model: &report.model,
         finding: None,
         cause: None,
+        findings: &Default::default(),
         guarantees: &report.guarantees,
         coverage: &coverage(history),
         functions: &functions(history),

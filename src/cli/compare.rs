@@ -12,6 +12,7 @@ use rashomon_harness::internal::plan::request::{
     self, Nemesis, check_schedule, checked_timeout_ms, random_seed,
 };
 use rashomon_harness::internal::plan::store_name::as_given;
+use rashomon_harness::internal::results::note::Note;
 use rashomon_harness::internal::run_files::version::Versioned;
 use rashomon_harness::internal::search::comparison::Comparison;
 use rashomon_harness::internal::search::comparison::measured_run::MeasuredRun;
@@ -101,7 +102,9 @@ pub(super) fn run(arguments: &CompareArguments) -> Exit {
     for (store, candidate) in capabilities.iter().zip(candidates) {
         // A live run reports these notes as its warnings.
         let simulated = arguments.options.sim.then(|| shared.plan_of(candidate, shared.seed));
-        let mut notes = simulated.map_or(Vec::new(), |plan| store.notes(&plan));
+        let notes = simulated.map_or(Vec::new(), |plan| store.notes(&plan));
+        let warnings = notes.into_iter().filter(Note::is_warning);
+        let mut notes: Vec<String> = warnings.map(|note| note.text).collect();
         let unknown = schedule.as_ref().and_then(|it| it.check(store.nodes).err());
         notes.extend(unknown.map(|error| format!("some scheduled faults are not tested: {error}")));
         notes.iter().for_each(|note| print_stderr!("note: {}: {note}", candidate.profile.name));
@@ -255,6 +258,7 @@ fn run_comparison(arguments: &CompareArguments, resolved: &Resolved) -> Result<E
         directory.map_err(|error| format!("cannot create a directory in {out}: {error}"))?;
     let place = directory.path();
     let mode = if options.sim { Mode::Sim } else { Mode::Live };
+    let mut missing_contention = Vec::new();
     let (summaries, mut exit) = match mode {
         Mode::Sim => {
             let further = FurtherRuns { contention: *has_contention, probe: true };
@@ -263,13 +267,14 @@ fn run_comparison(arguments: &CompareArguments, resolved: &Resolved) -> Result<E
             unsaved.iter().for_each(|error| print_error(&**error, None));
             (summaries, if unsaved.is_empty() { Exit::Valid } else { Exit::Infrastructure })
         }
-        Mode::Live => run_on_real_processes(options, resolved, place)?,
+        Mode::Live => run_on_real_processes(options, resolved, place, &mut missing_contention)?,
     };
     if summaries.is_empty() {
         return Ok(exit);
     }
     let reproduce = reproduce_command(options, resolved);
     let mut comparison = Comparison::new(mode, shared.clone(), reproduce, summaries);
+    comparison.missing_contention = missing_contention;
     for name in candidates.iter().map(|candidate| as_given(&candidate.profile.name)) {
         if comparison.standings.iter().all(|store| store.name != name) {
             comparison.missing_stores.push(name.to_owned());
@@ -300,11 +305,13 @@ fn run_comparison(arguments: &CompareArguments, resolved: &Resolved) -> Result<E
 
 /// Runs every store on real processes, one after the other. Returns their summaries and the worst
 /// exit code of any run. A store that fails does not stop the others. A signal ends the current
-/// run, and the runs recorded up to then are compared.
+/// run, and the runs recorded up to then are compared. Adds each store that lacks a whole contention
+/// run to `missing_contention`.
 fn run_on_real_processes(
     options: &RunOptions,
     Resolved { shared, stores, candidates, capabilities, has_contention, .. }: &Resolved,
     place: &Path,
+    missing_contention: &mut Vec<String>,
 ) -> Result<(Vec<StoreSummary>, Exit), Failure> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     let (signals, stop) = runtime.block_on(async { Signals::listen() });
@@ -344,6 +351,10 @@ fn run_on_real_processes(
                 let (finished, exit) = run(plan, CONTENTION_SUFFIX);
                 worst = if exit == Exit::Unknown { worst } else { worst.worst(exit) };
                 contention = finished.map(|it| it.judged);
+            }
+            let is_cut = contention.is_none() || *stop.borrow();
+            if *has_contention && is_cut && !missing_contention.contains(&summary.name) {
+                missing_contention.push(summary.name.clone());
             }
             summary.add_with_contention(MeasuredRun::new(finished.judged), contention.as_ref());
             summary.add_probe(finished.probe.as_ref());

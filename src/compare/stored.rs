@@ -39,6 +39,8 @@ pub(crate) struct StoredComparison {
     pub(crate) reproduce: String,
     #[serde(default)]
     missing_stores: Vec<String>,
+    #[serde(default)]
+    missing_contention: Vec<String>,
     standings: Vec<StoredSummary>,
     /// Whether the seed chose the stores' settings.
     #[serde(default)]
@@ -94,6 +96,7 @@ impl StoredComparison {
     /// Returns the worst verdict of any store, which is at least UNKNOWN if runs are missing.
     pub(crate) fn verdict(&self) -> VerdictKind {
         let is_finished = self.missing_stores.is_empty()
+            && self.missing_contention.is_empty()
             && self.standings.iter().all(|store| store.runs.len() as u64 >= self.plan.runs);
         let of_plan = if is_finished { VerdictKind::Valid } else { VerdictKind::Unknown };
         self.standings.iter().map(|store| store.verdict).fold(of_plan, VerdictKind::worst)
@@ -115,8 +118,12 @@ impl StoredComparison {
         }
         let comparison =
             Comparison::new(self.manner, self.plan.clone(), self.reproduce.clone(), summaries);
-        let missing_stores = self.missing_stores.clone();
-        Ok(Comparison { digest: self.digest.clone(), missing_stores, ..comparison })
+        Ok(Comparison {
+            digest: self.digest.clone(),
+            missing_stores: self.missing_stores.clone(),
+            missing_contention: self.missing_contention.clone(),
+            ..comparison
+        })
     }
 
     fn simulate(&self, place: &Path) -> Result<Vec<StoreSummary>, Failure> {

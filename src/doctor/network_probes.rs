@@ -137,7 +137,10 @@ pub(super) async fn probe_all(area: Area) -> Vec<ProbeReport> {
         }
     };
     let kind = if has_namespaces() { "network namespaces" } else { "loopback addresses" };
-    let addresses = format!("two {kind}, {} and {}", hosts.address(N1), hosts.address(N2));
+    let mut addresses = format!("two {kind}, {} and {}", hosts.address(N1), hosts.address(N2));
+    if !has_namespaces() {
+        addresses += ", which other users of this machine can reach";
+    }
     let mut findings = vec![ProbeReport::of(area, "a network for each node", Ok(addresses))];
     if !has_namespaces() {
         // The proxies do not delay datagrams, with which the other faults are observed.

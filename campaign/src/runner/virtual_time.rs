@@ -195,7 +195,7 @@ impl VirtualRuns<'_> {
 
 /// Returns whether the only violation in `results` is a missed deadline, which has no proof.
 fn is_only_late(results: &Results) -> bool {
-    let findings = results.findings();
+    let findings = &results.findings;
     let mut violations =
         findings.iter().filter(|finding| finding.kind.verdict() == VerdictKind::Violation);
     violations.all(|finding| finding.kind == FindingKind::NotRecovered)

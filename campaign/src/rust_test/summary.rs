@@ -4,7 +4,7 @@ use std::fs;
 use std::io::{self, Write};
 use std::path::Path;
 
-use rashomon_harness::internal::facts::notes::{Warning, WarningKind};
+use rashomon_harness::internal::results::note::NoteKind;
 use rashomon_harness::internal::run_files::redaction::redact_output;
 use rashomon_harness::internal::search::campaign::triaged::Triaged;
 use rashomon_harness::internal::search::triage::evidence::Evidence;
@@ -140,10 +140,10 @@ fn warn_past_capture(store: &str, triaged: &Triaged) {
         doubts.push(format!("was tested little: its leader never changed in {all}"));
     }
     for listed in &triaged.tally.warnings {
-        let warning = Warning::read(&listed.text);
-        let is_common = 2 * listed.runs > runs && warning.is_about_coverage() && !has_one_leader;
-        if is_common || warning.kind == Some(WarningKind::UnwritableKeys) {
-            doubts.push(format!("in {} of {all}, {}", count(listed.runs as usize), listed.text));
+        let note = &listed.note;
+        let is_common = 2 * listed.runs > runs && note.kind.is_about_coverage() && !has_one_leader;
+        if is_common || note.kind == NoteKind::UnwritableKeys {
+            doubts.push(format!("in {} of {all}, {}", count(listed.runs as usize), note.text));
         }
     }
     for doubt in doubts {

@@ -80,6 +80,9 @@ pub struct Step {
     pub dependency: Dependency,
     /// A description of the reads and writes that prove the dependency.
     pub because: String,
+    /// Whether only a predicate read shows this anti-dependency.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_phantom: bool,
 }
 
 /// The kind of dependency of a later transaction on an earlier one.
@@ -159,9 +162,7 @@ impl Violation {
     /// Returns the name of the anomaly. [`Anomaly`] has no variant for a cycle that needs the
     /// anti-dependency of a predicate read, so such a cycle is recognised by its steps.
     pub(crate) fn name(&self) -> &'static str {
-        let is_phantom = |step: &Step| {
-            step.dependency == Dependency::Rw && step.because.starts_with(BY_PREDICATE)
-        };
+        let is_phantom = |step: &Step| step.is_phantom;
         match self.anomaly {
             Anomaly::WriteSkew | Anomaly::G2Item if self.steps.iter().any(is_phantom) => {
                 "phantom (G2)"
@@ -343,7 +344,13 @@ impl Violation {
             let position = |node: u32| involved.position(indexed.txns[node as usize]);
             let (from, to) = (position(hop.from), position(hop.to));
             let (dependency, because) = describe_dependency(indexed, from, to, hop);
-            Step { from, to, dependency, because }
+            let is_phantom = match hop.why {
+                EdgeReason::AntiDependency { old, .. } => {
+                    is_read_only_by_predicate(indexed, hop.from, old)
+                }
+                _ => false,
+            };
+            Step { from, to, dependency, because, is_phantom }
         };
         let orders = orders.iter().map(|order| Inference {
             claim: order.describe_inference(indexed, &involved),

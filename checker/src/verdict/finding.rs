@@ -8,9 +8,13 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::guarantees;
+use super::guarantees::{self, Row, Status};
+use super::process_exit::ProcessExit;
 use crate::history::event::{Event, Process};
 use crate::history::value::Value;
+
+/// The name of the finding that a signal ended the workload early. The final reads may still follow.
+pub const WORKLOAD_STOPPED: &str = "workload-stopped";
 
 /// The overall verdict on a history or run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -132,11 +136,6 @@ impl FindingKind {
     pub fn is_lack_of_evidence(self) -> bool {
         self >= FindingKind::NoReads
     }
-
-    /// Returns whether this kind means that the run ended before the final reads were complete.
-    pub(crate) fn cuts_run_short(self) -> bool {
-        matches!(self, FindingKind::RunFailed | FindingKind::Interrupted)
-    }
 }
 
 impl fmt::Display for FindingKind {
@@ -164,6 +163,18 @@ pub struct Finding {
     /// Whether the problem is reported without affecting the verdict.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub waived: bool,
+    /// The time at which the history records the problem, in nanoseconds since the start of the run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time_ns: Option<u64>,
+    /// How a node's process ended, if that is the problem.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub exit: Option<ProcessExit>,
+    /// Whether a node crashed while it was being stopped gracefully.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub during_stop: bool,
+    /// A line for the store file or the command line, which declares this behaviour as expected.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub declaration: Option<String>,
 }
 
 impl Finding {
@@ -176,7 +187,29 @@ impl Finding {
     pub fn new(kind: FindingKind, message: impl AsRef<str>) -> Self {
         let mut lines = message.as_ref().lines().map(str::to_owned);
         let message = lines.next().unwrap_or_default();
-        Finding { kind, name: None, message, details: lines.collect(), waived: false }
+        Finding {
+            kind,
+            name: None,
+            message,
+            details: lines.collect(),
+            waived: false,
+            time_ns: None,
+            exit: None,
+            during_stop: false,
+            declaration: None,
+        }
+    }
+
+    /// Returns the finding that `row` implies, if it is a claimed guarantee that is violated or
+    /// undecided.
+    pub fn of_row(row: &Row) -> Option<Self> {
+        let kind = match row.verdict {
+            Status::Violated if row.given => FindingKind::Guarantee,
+            Status::Unknown if row.given => FindingKind::Undecided,
+            _ => return None,
+        };
+        let message = guarantees::sentence(row);
+        Some(Finding { message, ..Finding::new(kind, "").named(&*row.guarantee) })
     }
 
     /// Sets the [name](Self::name).
@@ -199,6 +232,12 @@ impl Finding {
         self.kind.verdict() == VerdictKind::Violation && !self.waived && !is_provisional
     }
 
+    /// Returns whether this shows that the run ended before the final reads were complete.
+    pub(crate) fn cuts_run_short(&self) -> bool {
+        matches!(self.kind, FindingKind::RunFailed | FindingKind::Interrupted)
+            && self.name.as_deref() != Some(WORKLOAD_STOPPED)
+    }
+
     /// Returns the value of the history event that records this finding.
     pub fn to_value(&self) -> Value {
         let details = self.details.iter().map(Value::text);
@@ -208,6 +247,9 @@ impl Finding {
             ("message", Some(Value::text(&self.message))),
             ("details", (details.len() > 0).then(|| Value::list(details))),
             ("waived", self.waived.then_some(Value::Bool(true))),
+            ("exit", self.exit.map(ProcessExit::to_value)),
+            ("during_stop", self.during_stop.then_some(Value::Bool(true))),
+            ("declaration", self.declaration.as_ref().map(Value::text)),
         ];
         Value::map(fields.into_iter().filter_map(|(key, value)| Some((Value::text(key), value?))))
     }
@@ -234,6 +276,10 @@ impl Finding {
                 let finding = Finding {
                     name: text("name").map(str::to_owned),
                     waived: field("waived") == Some(&Value::Bool(true)),
+                    time_ns: event.time,
+                    exit: field("exit").and_then(ProcessExit::of_value),
+                    during_stop: field("during_stop") == Some(&Value::Bool(true)),
+                    declaration: text("declaration").map(str::to_owned),
                     ..Finding::new(kind.unwrap_or(FindingKind::Undecided), message)
                 };
                 Some(finding.with_details(details.iter().map(Value::name)))
@@ -257,6 +303,11 @@ impl Findings {
     /// Returns the findings recorded among `events`.
     pub fn of_events(events: &[Event]) -> Self {
         events.iter().filter_map(Finding::of_event).collect()
+    }
+
+    /// Returns the findings that a table of guarantees implies. See [`Finding::of_row`].
+    pub fn of_rows(rows: &[Row]) -> Self {
+        rows.iter().filter_map(Finding::of_row).collect()
     }
 
     /// Adds a finding, unless it is a duplicate. Findings that report too little testing are
@@ -311,7 +362,7 @@ impl Findings {
 
     /// Returns whether a finding shows that the run ended before the final reads were complete.
     pub fn is_cut_short(&self) -> bool {
-        self.iter().any(|finding| finding.kind.cuts_run_short())
+        self.iter().any(Finding::cuts_run_short)
     }
 }
 
@@ -348,7 +399,6 @@ impl IntoIterator for Findings {
 mod tests {
     use super::*;
     use crate::history::event::{Event, EventType, Process};
-    use crate::verdict::guarantees::Status;
 
     fn event(value: Value) -> Event {
         Event {
@@ -366,17 +416,22 @@ mod tests {
     }
 
     #[test]
-    fn every_finding_kind_round_trips_through_events_rows_and_json() {
+    fn every_finding_kind_round_trips_through_events_and_json() {
         for (position, kind) in FindingKind::all().enumerate() {
             assert_eq!(kind as usize, position);
             assert_eq!(serde_json::json!(kind), kind.as_str());
             let plain = Finding::new(kind, "n3 exited: status 134");
             let full = plain.clone().named("a: b").with_details(["panic".into(), "at x".into()]);
-            for finding in [plain, Finding { waived: true, ..full }] {
+            let typed = |exit| Finding {
+                waived: true,
+                exit: Some(exit),
+                during_stop: true,
+                declaration: Some("expected_exits = []".into()),
+                ..full.clone()
+            };
+            for finding in [plain, typed(ProcessExit::Status(2)), typed(ProcessExit::Signal(11))] {
                 assert_eq!(Finding::of_event(&event(finding.to_value())).as_ref(), Some(&finding));
-                let row = finding.to_row();
-                assert!(row.is_finding() && !row.given && row.verdict != Status::Violated);
-                assert_eq!(Finding::of_row(&row), Some(finding));
+                assert_eq!(Finding::deserialize(serde_json::json!(finding)).unwrap(), finding);
             }
         }
     }

@@ -22,12 +22,12 @@ use rashomon_checker::internal::consistency::objects::MISMATCH;
 use rashomon_nemesis::Node;
 use tokio::time::Instant;
 
-use crate::facts::recovery::MissingData;
 use crate::plan::Plan;
 use crate::retry::Attempt;
 use crate::run::final_readers::FINAL_READERS;
 use crate::system::cluster_state::Survivors;
 use crate::system::command_environment::CommandEnvironment;
+use crate::system::obstacle::Obstacle;
 use crate::system::{BoxFuture, Client, Leader, SystemError, Unsettled};
 use crate::workload::Generator;
 use crate::workload::name::WorkloadName;
@@ -521,25 +521,26 @@ impl ClusterHandle {
         let lacks_leader = self.lacks_leader(&statuses);
         statuses.retain(|node, _| nodes.contains(node));
         let state = recovery_fingerprint(&statuses);
-        let unsettled = |why: String| Err(Unsettled { why, state });
+        let disagreement =
+            |why: String| Err(Unsettled { kind: Obstacle::Disagreement, why, state });
         statuses.retain(|node, _| self.api.is_replica(*node));
         let mut replicas =
             statuses.iter().filter_map(|(node, status)| status.map(|status| (node, status)));
         let failures = nodes.iter().filter_map(|it| Some((it, results.get(it)?.as_ref().err()?)));
         if let Some((node, why)) = failures.min_by_key(|(_, why)| !why.is_data_missing()) {
             let kept_by = replicas.next().map(|(other, _)| *other);
-            return unsettled(match why {
-                NotServing::DataMissing(what) => {
-                    format!("{node} {}", MissingData { what, kept_by })
-                }
-                _ => format!("{node} {why}"),
-            });
+            let (kind, elsewhere) = match kept_by {
+                _ if !why.is_data_missing() => (Obstacle::Unavailable, String::new()),
+                Some(other) => (Obstacle::ReplicaLost, format!(", but {other} still has it")),
+                None => (Obstacle::DataLost, String::new()),
+            };
+            return Err(Unsettled { kind, why: format!("{node} {why}{elsewhere}"), state });
         }
         let Some((first, reference)) = replicas.next() else { return Ok(()) };
         match replicas
             .find(|(_, status)| (status.term, status.index) != (reference.term, reference.index))
         {
-            Some((node, other)) => unsettled(match reference.term == other.term {
+            Some((node, other)) => disagreement(match reference.term == other.term {
                 true => format!(
                     "{first} and {node} have not applied the same entries (log positions {} and {})",
                     reference.index, other.index
@@ -549,7 +550,7 @@ impl ClusterHandle {
                     reference.term, other.term
                 ),
             }),
-            None if lacks_leader => unsettled("no node is the leader".into()),
+            None if lacks_leader => disagreement("no node is the leader".into()),
             None => Ok(()),
         }
     }

@@ -262,6 +262,7 @@ impl<E: Embedded> EmbeddedCluster<E> {
         let ended = |&fault: &u64| {
             let (action, injected) = self.active.remove(&fault)?;
             Some(Ended {
+                discarded_nothing: false,
                 fault,
                 took_effect: injected.took_effect || LinkImpact::any_of(&action, &impacts),
                 observed: injected.observed,

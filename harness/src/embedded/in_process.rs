@@ -19,6 +19,7 @@ use crate::live_run::live::{RunError, SharedRecorder};
 use crate::live_run::runner::{Finished, Runner, RunnerError};
 use crate::plan::Plan;
 use crate::plan::capabilities::Hosting;
+use crate::results::note::Note;
 use crate::run_files::run_dir::RunDir;
 use crate::system::profile::Profile;
 use crate::system::properties::Properties;
@@ -169,12 +170,12 @@ impl<E: Embedded> System for InProcess<E> {
 
     fn annotate(&self, judged: &mut Judged) {
         if self.has_virtual_time() {
-            judged.results.figures.push("all times are virtual".into());
+            judged.results.notes.push(Note::measurement("all times are virtual"));
         }
         if let Some(warning) =
             self.simulation.as_ref().and_then(|simulation| simulation.spinning.get())
         {
-            judged.results.add_warning(warning);
+            judged.results.notes.push(Note::setup("livelock", warning));
         }
     }
 

@@ -125,7 +125,7 @@ pub(crate) fn matching_caveats(
 ) -> Vec<String> {
     let mut violations = match results.explained() {
         Some(row) if results.verdict == VerdictKind::Valid => Violation::of_unclaimed(row, results),
-        _ => Violation::all(results, history),
+        _ => Violation::all(results),
     };
     violations.retain(|violation| !violation.follows_loss && violation.waiver.is_none());
     let events = fault_kinds::events_of_run(results, history);

@@ -25,6 +25,7 @@ use super::{Judged, evidence, warnings};
 use crate::migrate;
 use crate::plan::{Plan, models};
 use crate::results::Results;
+use crate::results::note::{Note, NoteKind};
 use crate::results::remarks::Remarks;
 use crate::results::statistics::{Coverage, FunctionSummary};
 use crate::run::node_names::NodeNames;
@@ -136,10 +137,10 @@ pub(crate) fn complete(
     directory: &RunDir,
     stopped_by: Option<&str>,
 ) -> Result<Judged, EvaluationError> {
-    let Remarks { warnings, figures, findings } = remarks(directory)?;
+    let Remarks { warnings, notes, findings } = remarks(directory)?;
     let results = &mut judged.results;
     results.warnings = warnings;
-    results.figures.extend(figures);
+    results.notes.extend(notes);
     findings.into_iter().for_each(|finding| results.add_finding(finding));
     let properties = Properties::read(directory);
     if results.plan.workload.is_self_checked() {
@@ -148,26 +149,19 @@ pub(crate) fn complete(
             &Executions::read(directory),
             &results.coverage.faults,
         );
-        results.set_findings(&results.findings());
+        results.update_verdict();
     }
     let documented = matching_caveats(directory, results, Some(&judged.history));
     results.warnings.extend(documented);
-    if results.verdict != VerdictKind::Violation
-        && let Some(warning) = warnings::unfinished_sequence(results)
-    {
-        results.add_warning(&warning);
+    if results.verdict != VerdictKind::Violation {
+        results.notes.extend(warnings::unfinished_sequence(results));
     }
     if results.verdict == VerdictKind::Valid {
-        let unavailable = warnings::mostly_unavailable(results, &judged.history);
-        let untested =
-            [warnings::ineffective_faults(results), warnings::untested_assertions(&properties)];
-        for warning in unavailable.into_iter().chain(untested.into_iter().flatten()) {
-            results.add_warning(&warning);
-        }
+        results.notes.extend(warnings::mostly_unavailable(results, &judged.history));
+        results.notes.extend(warnings::ineffective_faults(results));
+        results.notes.extend(warnings::untested_assertions(&properties));
     }
-    if let Some(warning) = MachineDelay::load(directory).and_then(|delay| delay.warning()) {
-        results.add_warning(&warning);
-    }
+    results.notes.extend(MachineDelay::load(directory).and_then(|delay| delay.note()));
     results.stopped_by = stopped_by.map(str::to_owned);
     results.run = directory.path().to_owned();
     Ok(judged)
@@ -264,6 +258,7 @@ pub(super) fn assemble_results(
     });
     coverage.forget_transfers(&history, plan.time_limit());
     let findings = report.findings().clone();
+    let unknown_leader = coverage::unknown_leader_message(plan, &coverage);
     let mut results = Results {
         schema: Results::SCHEMA,
         verdict: findings.verdict(),
@@ -273,17 +268,19 @@ pub(super) fn assemble_results(
         finding: report.counterexample,
         cause,
         guarantees: report.guarantees,
+        findings,
         recovery,
         warnings: Vec::new(),
-        figures: coverage::unknown_leader_message(plan, &coverage).into_iter().collect(),
+        notes: unknown_leader.map(|text| Note::new(NoteKind::Scope, text)).into_iter().collect(),
         coverage,
         functions,
         messages: Vec::new(),
         stopped_by: None,
         reproduce: plan.command(),
+        in_own_program: false,
         run: PathBuf::new(),
         plan: plan.clone(),
     };
-    results.set_findings(&findings);
+    results.update_verdict();
     Judged { results, history }
 }

@@ -7,13 +7,12 @@ use rashomon_checker::internal::history::operation::Outcome;
 use rashomon_nemesis::{FaultKind, Node};
 
 use super::warnings::shortest_outage_ns;
-use crate::facts::notes::NoteKind;
-use crate::facts::notes::WarningKind::MissedFailover;
 use crate::operation::Operation;
 use crate::plan::Plan;
 use crate::plan::capabilities::Hosting;
 use crate::plan::request::Request;
 use crate::results::Results;
+use crate::results::note::{Note, NoteKind};
 use crate::run::failover::Failover;
 use crate::run::faults::pacing::longest_failover;
 use crate::run::machine::nanoseconds;
@@ -47,7 +46,7 @@ pub(crate) fn missed_failover(
     results: &Results,
     history: &History,
     is_paced: bool,
-) -> Option<(NoteKind, String)> {
+) -> Option<Note> {
     let plan = &results.plan;
     let names = results.coverage.node_names();
     let has_leader = !results.coverage.leaders.is_empty();
@@ -72,9 +71,17 @@ pub(crate) fn missed_failover(
     let longer_run =
         format!("--time-limit {}s", limit.max(Request::default().time_limit).as_secs());
     let warning = |remedy: &str, why: &str| {
-        Some((NoteKind::Warning, format!("{MissedFailover}, and may need {remedy}: {why}")))
+        let text = format!("failover was not tested, and may need {remedy}: {why}");
+        Some(Note::new(NoteKind::MissedFailover, text))
+    };
+    // A store without a known leader may have no failover, and then no other run can test one.
+    let detail = |why: &str| {
+        Some(Note::new(NoteKind::Scope, format!("failover was not tested, or went unseen: {why}")))
     };
     if let Some(longest) = missed.max_by_key(|failover| failover.length()) {
+        if !has_leader {
+            return detail(&describe(longest, &names));
+        }
         let remedy = if plan.faults.explicit_schedule().is_some() {
             "a longer partition"
         } else if !is_paced {
@@ -102,13 +109,11 @@ pub(crate) fn missed_failover(
         None
     } else if !has_writes || !plan.guarantees.linearizable {
         // Such a store may acknowledge writes without a leader.
-        let why = "no leader is known, and no fault was seen to stop the other nodes' writes";
-        Some((NoteKind::Caveat, format!("{MissedFailover}, or went unseen: {why}")))
+        detail("no leader is known, and no fault was seen to stop the other nodes' writes")
     } else {
         let is_spared =
             |node: &Node| failovers.iter().all(|failover| !failover.lost.contains(node));
         let spared = names.name_of(members.into_iter().find(is_spared)?);
-        let why = format!("no leader is known, and no fault took out {spared} and left a majority");
-        warning(&format!("`[leader]` or {longer_run}"), &why)
+        detail(&format!("no leader is known, and no fault took out {spared} and left a majority"))
     }
 }

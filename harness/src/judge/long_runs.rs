@@ -23,6 +23,7 @@ use super::coverage::{coverage, fault_intervals, overlaps_any};
 use super::evidence::Evidence;
 use crate::operation::functions::is_read;
 use crate::plan::Plan;
+use crate::results::note::Note;
 use crate::results::statistics::{Coverage, FunctionSummary, Latency};
 use crate::run::fault_log;
 use crate::run::recovery::Recovery;
@@ -161,7 +162,7 @@ impl Digest {
         findings.extend(self.evidence.findings(plan));
         let figures = self.into_statistics(&history);
         let mut judged = assemble_results(plan, report, history, (recovery, findings), figures);
-        judged.results.figures.push(shown);
+        judged.results.notes.push(Note::measurement(shown));
         Ok(judged)
     }
 

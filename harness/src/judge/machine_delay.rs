@@ -5,7 +5,7 @@ use std::{fs, io};
 
 use serde::{Deserialize, Serialize};
 
-use crate::facts::notes::WarningKind::BusyMachine;
+use crate::results::note::{Note, NoteKind};
 use crate::run_files::run_dir::RunDir;
 use crate::text::figures::span;
 
@@ -38,28 +38,28 @@ impl MachineDelay {
         serde_json::from_slice(&fs::read(Self::path(directory)).ok()?).ok()
     }
 
-    /// Returns a warning if the delay distorts the run's figures. The operations' latency is no
+    /// Returns a note if the delay distorts the run's figures. The operations' latency is no
     /// yardstick, because a short delay makes queues grow, and those can multiply it by a hundred.
-    pub(super) fn warning(&self) -> Option<String> {
+    pub(super) fn note(&self) -> Option<Note> {
         let quantiles = [
             ("half", self.p50_ns, BUSY_P50_NS),
             ("10 %", self.p90_ns, BUSY_P90_NS),
             ("1 %", self.p99_ns, BUSY_P99_NS),
         ];
         let (share, delay, _) = quantiles.into_iter().find(|(_, delay, busy)| delay >= busy)?;
-        Some(format!(
-            "{BusyMachine}: threads waited {} or more for a CPU {share} of the time, and up to {}; run \
-             fewer programs at once, or lower --rate",
+        let text = format!(
+            "the machine was busy, which distorts latency and availability: threads waited {} or more \
+             for a CPU {share} of the time, and up to {}; run fewer programs at once, or lower --rate",
             span(delay),
             span(self.max_ns),
-        ))
+        );
+        Some(Note::new(NoteKind::BusyMachine, text))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::facts::notes::Warning;
 
     #[test]
     fn only_a_long_or_frequent_delay_is_a_warning() {
@@ -73,11 +73,10 @@ mod tests {
             ([0, 0, 800, 950], Some("1 % of the time, and up to 950.0 ms")),
         ] {
             let [p50_ns, p90_ns, p99_ns, max_ns] = delay_ms.map(|time: u64| time * 1_000_000);
-            let warning = MachineDelay { p50_ns, p90_ns, p99_ns, max_ns }.warning();
+            let warning = MachineDelay { p50_ns, p90_ns, p99_ns, max_ns }.note();
             assert_eq!(warning.is_some(), expected.is_some(), "{delay_ms:?}: {warning:?}");
             if let Some((warning, words)) = warning.zip(expected) {
-                assert!(warning.contains(words), "{warning}");
-                assert_eq!(Warning::read(&warning).kind, Some(BusyMachine));
+                assert!(warning.text.contains(words), "{warning:?}");
             }
         }
     }

@@ -28,7 +28,7 @@ impl Signature {
         if results.verdict != VerdictKind::Violation {
             return None;
         }
-        Some(match (results.findings().decisive(), results.first_violated()) {
+        Some(match (results.findings.decisive(), results.first_violated()) {
             (Some(finding), Some(row)) if finding.kind == FindingKind::Guarantee => {
                 Signature { guarantee: row.guarantee.to_string(), cause: results.cause_of(row) }
             }

@@ -5,19 +5,18 @@
 
 use std::cmp::Reverse;
 
+use rashomon_checker::VerdictKind;
 use rashomon_checker::internal::common::sort;
-use rashomon_checker::internal::history::event::Event;
 use rashomon_checker::internal::model::cause::Cause;
 use rashomon_checker::internal::transactions::anomaly::Anomaly;
 use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 use rashomon_checker::internal::verdict::guarantees::{self, LINEARIZABLE, Row, Status};
-use rashomon_checker::{History, VerdictKind};
+use rashomon_checker::internal::verdict::process_exit::ProcessExit;
 use serde::{Deserialize, Serialize};
 
 use super::failed_check::FailedCheck;
 use super::fault_kinds::{self, Kinds};
 use super::signature::Signature;
-use crate::facts::findings::{self, ProcessExit};
 use crate::logs::fatal::{Fatal, is_generic};
 use crate::logs::{errors, templates};
 use crate::results::Results;
@@ -139,6 +138,13 @@ pub(crate) struct Violation {
     /// The error that a node logged just before it exited without a fatal line.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) last_error: Option<String>,
+    /// How a crashed process ended. Without a fatal line, only that tells a segmentation fault from a
+    /// deliberate exit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) exit: Option<ProcessExit>,
+    /// Whether a node crashed while it was being stopped gracefully.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) during_stop: bool,
     /// The kinds of fault that took effect before the violation.
     #[serde(default, skip_serializing_if = "Kinds::is_empty")]
     pub(crate) faults: Kinds,
@@ -163,10 +169,11 @@ pub(crate) struct Violation {
 
 impl Violation {
     /// Returns the violations in `results`, the most severe first. Waived findings are included.
-    pub(crate) fn all(results: &Results, history: Option<&History>) -> Vec<Self> {
+    pub(crate) fn all(results: &Results) -> Vec<Self> {
         let rows = || {
             results
-                .checked_guarantees()
+                .guarantees
+                .iter()
                 .filter(|row| row.verdict == Status::Violated || row.needs_stated_clocks())
         };
         // Linearizability implies these guarantees, and only its first violation is reported.
@@ -176,17 +183,13 @@ impl Violation {
         };
         let rows = rows().filter(|row| row.given || is_implied(row));
         let mut all: Vec<Self> = rows.map(|row| Self::of_row(row, results)).collect();
-        for finding in results.findings() {
+        for finding in results.findings.iter() {
             let has_row = finding.kind == FindingKind::Guarantee
                 && all.iter().any(|it| finding.name.as_ref() == Some(&it.signature.guarantee));
             if finding.kind.verdict() == VerdictKind::Violation && !has_row {
-                let is_own = |it: &&Event| {
-                    Finding::of_event(it).is_some_and(|it| it.message == finding.message)
-                };
-                let event = history.and_then(|it| it.named_events().iter().find(is_own));
-                let end = event.and_then(|it| it.time).unwrap_or(u64::MAX);
+                let end = finding.time_ns.unwrap_or(u64::MAX);
                 let faults = fault_kinds::of_run(&results.coverage.faults, end);
-                all.push(Violation { faults, ..Self::of_finding(&finding) });
+                all.push(Violation { faults, ..Self::of_finding(finding) });
             }
         }
         // The faults of a cluster that never came up are not recorded.
@@ -208,7 +211,7 @@ impl Violation {
     /// Returns the violation of the unclaimed guarantee in `row`, or else the loss that explains it.
     pub(crate) fn of_unclaimed(row: &Row, results: &Results) -> Vec<Self> {
         let is_loss = |it: &&Row| is_durability(it) && it.verdict == Status::Violated;
-        let rows = results.checked_guarantees().filter(is_loss).chain([row]);
+        let rows = results.guarantees.iter().filter(is_loss).chain([row]);
         let mut all = without_consequences(rows.map(|row| Self::of_row(row, results)).collect());
         all.retain(|it| !it.follows_loss);
         all
@@ -221,7 +224,7 @@ impl Violation {
         let is_loss = is_durability(row)
             || row.transactions.as_ref().is_some_and(|it| it.anomaly == Anomaly::LostAppend)
             || counterexample.is_some_and(|it| it.explanation.cause == Cause::LostUpdate)
-                && !results.checked_guarantees().any(is_durable);
+                && !results.guarantees.iter().any(is_durable);
         // A later fault cannot have caused a violation that these operations prove.
         let proof = match counterexample {
             Some(counterexample) => counterexample.shown(),
@@ -240,6 +243,8 @@ impl Violation {
             why: guarantees::sentence(row),
             fatal: Vec::new(),
             last_error: None,
+            exit: None,
+            during_stop: false,
             faults: fault_kinds::of_run(&results.coverage.faults, end.unwrap_or(u64::MAX)),
             at_ns,
             is_root_cause: false,
@@ -267,8 +272,9 @@ impl Violation {
             None => Vec::new(),
         };
         // A signal may strike long after the last error that was logged.
-        let is_own_exit =
-            severity <= Severity::Crash && ProcessExit::is_voluntary(&finding.message);
+        let is_own_exit = matches!(finding.exit, Some(ProcessExit::Status(_)))
+            || finding.name.as_deref() == Some(FIRST_START);
+        let is_crash = finding.kind == FindingKind::Crash;
         let log = if is_own_exit && fatal.is_empty() { &finding.details[..] } else { &[] };
         Violation {
             signature: Signature::of_finding(finding),
@@ -277,6 +283,8 @@ impl Violation {
             why: finding.message.clone(),
             fatal,
             last_error: errors::last_error(log).map(str::to_owned),
+            exit: finding.exit.filter(|_| is_crash),
+            during_stop: finding.during_stop && is_crash,
             faults: Kinds::new(),
             at_ns: None,
             is_root_cause: false,
@@ -312,11 +320,6 @@ impl Violation {
         self.waiver.as_ref().is_none_or(|waiver| self.needs_stated_clocks && waiver.leaves_doubt)
     }
 
-    /// Returns whether a node crashed while it was being stopped gracefully.
-    pub(crate) fn is_during_stop(&self) -> bool {
-        self.kind == FindingKind::Crash && findings::is_during_stop(&self.why)
-    }
-
     /// Returns whether one of the user's tests, commands or assertions has failed.
     pub(crate) fn is_about_property(&self) -> bool {
         crate::workload::commands::names_property(&self.signature.cause)
@@ -331,9 +334,6 @@ impl Violation {
                 symptoms::STALE_READ
             }
             FindingKind::Crash | FindingKind::LogPattern => symptoms::CRASH,
-            _ if self.severity == Severity::Outage && cause != MAJORITY_STALLED => {
-                symptoms::NOT_RECOVERED
-            }
             _ if self.is_about_property() => cause,
             // `write skew (G2-item)` is named by the part in parentheses.
             _ => cause.rsplit_once('(').map_or(&**cause, |(_, code)| code.trim_end_matches(')')),
@@ -369,7 +369,7 @@ impl Violation {
 
     /// Returns the symptom of a crash that logged no fatal line, such as `crash-signal-11`.
     pub(crate) fn exit_symptom(&self) -> Option<String> {
-        let exit = self.exit().filter(|_| self.fatal.is_empty())?;
+        let exit = self.exit.filter(|_| self.fatal.is_empty())?;
         Some(format!("{}-{}", symptoms::CRASH, exit.to_string().replace(' ', "-")))
     }
 
@@ -380,18 +380,12 @@ impl Violation {
             FindingKind::Guarantee if self.severity != Severity::DataLoss => {
                 self.signature.guarantee.clone()
             }
-            FindingKind::Crash => match self.exit() {
+            FindingKind::Crash => match self.exit {
                 Some(exit) => format!("crash {exit}"),
                 None => "crash ".to_owned(),
             },
             _ => self.symptom(),
         }
-    }
-
-    /// Returns how a crashed process ended, such as `signal 11`. Without a fatal line, only that
-    /// tells a segmentation fault from a deliberate exit.
-    pub(crate) fn exit(&self) -> Option<ProcessExit> {
-        ProcessExit::read(&self.why).filter(|_| self.kind == FindingKind::Crash)
     }
 
     /// Returns whether this violation, from a similar run, may be a recurrence of `other`. A milder
@@ -487,7 +481,7 @@ pub(crate) fn without_consequences(mut all: Vec<Violation>) -> Vec<Violation> {
             }
             (key, None) => {
                 key.is_none()
-                    && (cause.symptom(), cause.exit()) == (violation.symptom(), violation.exit())
+                    && (cause.symptom(), cause.exit) == (violation.symptom(), violation.exit)
             }
         };
         if !kept.iter().any(explains) {
@@ -530,9 +524,9 @@ mod tests {
         for is_stated in [true, false] {
             let mut events = recording.events.clone();
             events.extend((!is_stated).then(|| fault_log::unstated_clocks().event(9, 10)));
-            let recovery = Recovery { took_ms: Some(1), missing: None };
+            let recovery = Recovery { took_ms: Some(1), ..Recovery::default() };
             let judged = judge_events(&plan, &events, recovery, &Scope::simulated(false)).unwrap();
-            let all = Violation::all(&judged.results, None);
+            let all = Violation::all(&judged.results);
             let of = |name| all.iter().find(|found| found.signature.guarantee == name).unwrap();
             assert_eq!(of("no-lost-writes").needs_stated_clocks, !is_stated);
             assert!(of("read-your-writes").follows_loss && !of("no-lost-writes").follows_loss);

@@ -9,12 +9,10 @@ use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 use rashomon_nemesis::internal::language::directive::Directive;
 use rashomon_nemesis::{FaultKind, FileFault, Schedule};
 
-use crate::facts::notes::WarningKind::{
-    IneffectiveFaults, SkippedFinally, Unavailable, UnfinishedSequence, UntestedAssertions,
-};
 use crate::plan::Plan;
 use crate::plan::models::is_maelstrom;
 use crate::results::Results;
+use crate::results::note::{Note, NoteKind};
 use crate::run::failover::Failover;
 use crate::run::fault_log::FaultSpan;
 use crate::text::figures::{count, span};
@@ -26,19 +24,15 @@ const OUTAGE_MIN_NS: f64 = 0.5e9;
 const OUTAGE_OPERATIONS: f64 = 10.0;
 
 /// Returns a warning if an assertion was never reached, or a `sometimes` was never true.
-pub(super) fn untested_assertions(properties: &Properties) -> Option<String> {
-    properties.describe_gaps().map(|gaps| format!("{UntestedAssertions}: {gaps}"))
-}
-
-pub(crate) fn skipped_finally() -> String {
-    format!(
-        "{SkippedFinally}, because a command was killed; use `eventually_` to check after a kill"
-    )
+pub(super) fn untested_assertions(properties: &Properties) -> Option<Note> {
+    let text =
+        format!("never reached or never true, so not tested: {}", properties.describe_gaps()?);
+    Some(Note::new(NoteKind::SkippedTests, text).named("assertions"))
 }
 
 /// Returns a warning if most of the workload's time had no successful operation, or most of its
 /// operations did not succeed.
-pub(super) fn mostly_unavailable(results: &Results, history: &History) -> Option<String> {
+pub(super) fn mostly_unavailable(results: &Results, history: &History) -> Option<Note> {
     // Commands set their own pace.
     if results.plan.workload.commands().is_some() {
         return None;
@@ -56,17 +50,19 @@ pub(super) fn mostly_unavailable(results: &Results, history: &History) -> Option
         }
     };
     let operations = format!("{} of {} operations succeeded", count(ok), count(total));
-    match outage {
-        Some((outage, length)) => Some(format!(
-            "the store was mostly unavailable, {Unavailable}: no operation succeeded \
+    let text = match outage {
+        Some((outage, length)) => format!(
+            "the store was mostly unavailable, so this run tested little: no operation succeeded \
              during {} of {}, and {operations}",
             span(outage),
             span(length)
-        )),
-        None => {
-            (2 * ok < total).then(|| format!("most operations failed, {Unavailable}: {operations}"))
+        ),
+        None if 2 * ok < total => {
+            format!("most operations failed, so this run tested little: {operations}")
         }
-    }
+        None => return None,
+    };
+    Some(Note::new(NoteKind::Unavailable, text))
 }
 
 /// Returns the total length of the outages that ended with a failover, if the faults were default random
@@ -127,10 +123,10 @@ fn outage_time(mut successes: Vec<u64>, length: u64, shortest: u64) -> u64 {
 }
 
 /// Returns a warning that names the requested faults of which none took effect, or even began.
-pub(super) fn ineffective_faults(results: &Results) -> Option<String> {
+pub(super) fn ineffective_faults(results: &Results) -> Option<Note> {
     // Maelstrom nodes that never message each other need no links.
     let is_waiver = |it: &Finding| it.kind == FindingKind::NoEffectiveFault && it.waived;
-    if is_maelstrom(&results.plan.store) && results.findings().iter().any(is_waiver) {
+    if is_maelstrom(&results.plan.store) && results.findings.iter().any(is_waiver) {
         return None;
     }
     let faults = &results.coverage.faults;
@@ -157,17 +153,19 @@ pub(super) fn ineffective_faults(results: &Results) -> Option<String> {
     // Saving a copy only prepares a rollback.
     verbs.remove(FileFault::Save.name());
     let verbs: Vec<&str> = verbs.into_iter().collect();
-    let names = verbs.join(", ");
-    (!verbs.is_empty()).then(|| format!("{IneffectiveFaults}: {names}"))
+    let text =
+        format!("these faults never took effect, so they were not tested: {}", verbs.join(", "));
+    (!verbs.is_empty()).then(|| Note::new(NoteKind::UnusedFaults, text))
 }
 
 /// Returns a warning if the workload ended before the schedule's sequence did.
-pub(super) fn unfinished_sequence(results: &Results) -> Option<String> {
+pub(super) fn unfinished_sequence(results: &Results) -> Option<Note> {
     let note = results.coverage.faults.iter().find(|it| !it.is_fault())?;
     let schedule = results.plan.faults.explicit_schedule();
     let names = schedule.map_or(&[][..], Schedule::node_names);
     let next = Schedule::name_nodes(&note.asked, names);
-    Some(format!("{}, starting with `{next}`; {UnfinishedSequence}", note.sentence))
+    let text = format!("{}, starting with `{next}`; use a longer --time-limit", note.sentence);
+    Some(Note::new(NoteKind::UnusedFaults, text).named("sequence"))
 }
 
 #[cfg(test)]
@@ -207,7 +205,7 @@ mod tests {
                    {{"process":"monitor","type":"info","f":"failover","value":{value},"time":9000000000}}"#
             );
             let events = read_bytes(text.as_bytes(), "h.jsonl", None).unwrap().events;
-            let recovery = Recovery { took_ms: Some(1), missing: None };
+            let recovery = Recovery { took_ms: Some(1), ..Recovery::default() };
             let judged = judge_events(&plan, &events, recovery, &Scope::simulated(false)).unwrap();
             assert_eq!(failover_time(&judged.results, &judged.history), expected);
         }

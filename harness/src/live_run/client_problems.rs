@@ -9,6 +9,7 @@ use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 
 use super::driver::FindingLog;
 use crate::plan::Plan;
+use crate::results::note::Note;
 use crate::results::remarks::Remarks;
 use crate::run::clients::Worker;
 use crate::run::final_readers::FINAL_READERS;
@@ -118,9 +119,10 @@ impl ClientProblems {
             return;
         };
         let warnings = counts.values().map(|(first, count)| {
-            format!("{} ({}): {}", first.what, many(*count, "time"), first.detail)
+            let text = format!("{} ({}): {}", first.what, many(*count, "time"), first.detail);
+            Note::setup(first.what, text)
         });
         // The remarks do not affect the verdict, so a full disk may lose them.
-        let _ = Remarks::of_warnings(warnings).add_to(&RunDir::open(directory));
+        let _ = Remarks::of_notes(warnings).add_to(&RunDir::open(directory));
     }
 }

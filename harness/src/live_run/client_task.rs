@@ -12,8 +12,7 @@ use tokio::time::timeout;
 use super::client_problems::ClientProblems;
 use super::driver::{FindingLog, TaskResult};
 use super::live::{Tally, wait_until_set};
-use crate::facts::findings::at_time;
-use crate::facts::is_mismatch;
+use crate::operation::mismatch::is_mismatch;
 use crate::operation::{Answer, Operation, Outcome};
 use crate::run::clients::Worker;
 use crate::run::effects::Input;
@@ -22,6 +21,7 @@ use crate::run_files::redaction::redact;
 use crate::run_files::transcript::{Purpose, Transcript};
 use crate::system::Client;
 use crate::system::client_state::ClientProblem;
+use crate::text::figures::at_time;
 use crate::workload::name::WorkloadName;
 
 /// Timeout for a client to end its sessions after the run.

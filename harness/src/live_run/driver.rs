@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
+use rashomon_checker::internal::verdict::finding::WORKLOAD_STOPPED;
 use rashomon_checker::internal::verdict::finding::{Finding, FindingKind, Findings};
 use rashomon_nemesis::Node;
 use rashomon_nemesis::internal::language::fault::node_fault::KeptFaults;
@@ -26,7 +27,6 @@ use super::memory::MemoryMonitor;
 use super::monitor::has_evident_violation;
 use super::stalls::{PATIENCE, StallAllowance, Stalls};
 use super::timeouts::{CallTimeouts, with_timeout};
-use crate::facts::findings::at_time;
 use crate::judge::violation::FIRST_START;
 use crate::operation::Operation;
 use crate::plan::Plan;
@@ -45,6 +45,7 @@ use crate::run_files::retraction::Retraction;
 use crate::run_files::run_dir::RunDir;
 use crate::system::cluster_state::Survivors;
 use crate::system::{Applied, Cluster, Leader, SystemError, Unsettled};
+use crate::text::figures::at_time;
 use crate::workload::name::WorkloadName;
 
 /// Time allowed for healing and the final reads after a stop request.
@@ -113,7 +114,12 @@ impl FindingLog {
             let time = at_time(self.recorder.elapsed());
             let message = self.names.rename_in_message(&redact(&finding.message));
             finding.message = format!("{time}, {message}");
-            finding.details.iter_mut().chain(&mut finding.name).for_each(|it| *it = redact(it));
+            finding
+                .details
+                .iter_mut()
+                .chain(&mut finding.name)
+                .chain(&mut finding.declaration)
+                .for_each(|it| *it = redact(it));
             if finding.kind == FindingKind::RunFailed {
                 finding.details.clear();
             }
@@ -159,6 +165,16 @@ impl FindingLog {
     pub(super) fn findings(&self) -> Findings {
         self.findings.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
+}
+
+/// Returns the finding that a signal has ended the workload of `plan` after `elapsed`.
+fn workload_stopped(elapsed: Duration, plan: &Plan) -> Finding {
+    let message = format!(
+        "the workload was stopped after {:.1} s of {} s",
+        elapsed.as_secs_f64(),
+        plan.time_limit_s
+    );
+    Finding::new(FindingKind::Interrupted, message).named(WORKLOAD_STOPPED)
 }
 
 pub(super) type SharedCluster = Arc<RwLock<Box<dyn Cluster>>>;
@@ -392,7 +408,7 @@ impl LiveDriver {
             }
             if let Some(why) = self.check_recovery_progress(run, now(), watcher) {
                 self.journal.record_finding(Finding::new(FindingKind::Interrupted, why));
-                return Ok(Recovery { took_ms: None, missing: None });
+                return Ok(Recovery::default());
             }
             // If a timer and the run's phase deadline are due at the same time, the deadline
             // (`PauseOver`) is handled first.
@@ -418,6 +434,9 @@ impl LiveDriver {
                 lost = recorder.lost() => return Err(lost.into()),
                 () = wait_until_set(&mut control.stop), if self.stopped_at.is_none() => {
                     self.stopped_at = Some(now());
+                    if run.is_working() {
+                        self.journal.record_finding(workload_stopped(began.elapsed(), plan));
+                    }
                     Input::Stop
                 }
                 Some(found) = first_violation(&mut control.violation), if !self.has_seen_violation => {
@@ -673,7 +692,7 @@ impl LiveDriver {
             Query::Settled { thorough: false } => {
                 let nodes = run.living_members();
                 let why = "the system did not report in time whether its nodes agree".into();
-                let timed_out = Input::Settled(Err(Unsettled { why, state: 0 }));
+                let timed_out = Input::Settled(Err(Unsettled { why, ..Unsettled::default() }));
                 self.spawn_query(timed_out, move |cluster| async move {
                     Input::Settled(cluster.settled(&nodes).await)
                 });

@@ -21,13 +21,13 @@ use super::driver::{FindingLog, LiveDriver};
 use super::memory::MemoryMonitor;
 use super::stalls::Stalls;
 use super::timeouts::{CallTimeouts, with_timeout};
-use crate::facts::recovery::UnsettledKind;
 use crate::judge::check::remarks;
 use crate::logs::fatal::find_panic;
 use crate::operation::Outcome;
 use crate::plan::Plan;
 use crate::plan::capabilities::Capabilities;
 use crate::plan::models::is_maelstrom;
+use crate::results::note::{Note, NoteKind};
 use crate::run::fault_log;
 use crate::run::liveness::LivenessOutcome;
 use crate::run::machine::Run;
@@ -206,12 +206,10 @@ pub(crate) struct RecordedRun {
     pub(crate) is_stopped_by_violation: bool,
     pub(crate) data: NodeDataDirs,
     pub(crate) deletion_of_keys: Option<BoxFuture<'static, String>>,
-    /// The parts of the plan that could not be tested on this store.
-    pub(crate) notes: Vec<String>,
-    /// The limits of a VALID verdict that need no warning.
-    pub(crate) caveats: Vec<String>,
-    /// What the final step has shown.
-    pub(crate) figure: Option<String>,
+    /// What the run could not test, or showed at its end. This matters only without a violation.
+    pub(crate) notes: Vec<Note>,
+    /// The model of the operations that the commands recorded, if the plan names none.
+    pub(crate) detected_model: Option<String>,
     pub(crate) late_writes: Option<LateWriteOutcome>,
     pub(crate) probe: Option<ProbeLog>,
 }
@@ -286,6 +284,7 @@ pub(crate) async fn run_and_record(
     let mut pool =
         CommandPool::new((plan, directory), cluster.clone(), names.clone(), tally.clone(), stalls);
     pool.declare_outages(system).map_err(SystemError::Missing)?;
+    pool.is_contact_assumed = system.properties().assumes_contact;
     let mut commands = CommandWorkload::new(plan, commands, pool, watcher);
     let is_prepared = tokio::select! {
         biased;
@@ -322,7 +321,7 @@ pub(crate) async fn run_and_record(
             result = driver.run_event_loop(&mut run, plan, directory, is_real, watcher, &mut control) => result,
             never = commands.drive(&journal, link), if is_real => match never {},
         },
-        _ => Ok(Recovery { took_ms: None, missing: None }),
+        _ => Ok(Recovery::default()),
     };
     let has_recovered = result.as_ref().is_ok_and(|it| it.took_ms.is_some());
     let is_complete = if has_recovered && !driver.is_stopped_by_violation() {
@@ -341,9 +340,8 @@ pub(crate) async fn run_and_record(
     let LivenessOutcome { warning: unwritable, figure, caveat } = run.take_liveness_outcome();
     let late_writes = driver.late_writes;
     let is_stopped_by_violation = driver.shut_down().await;
-    let CommandsOutcome { missing_evidence, warnings, mut caveats } =
+    let CommandsOutcome { missing_evidence, notes: of_commands, detected_model } =
         commands.finish(&journal, directory);
-    caveats.extend(caveat);
     let stalled = stalls.total(Instant::now());
     if let Some(delay) = delay_probe.and_then(DelayProbe::finish) {
         // These quantiles do not affect the verdict, so a full disk may lose them.
@@ -370,7 +368,7 @@ pub(crate) async fn run_and_record(
     let (mut recovery, mut failure) =
         match result.and_then(|recovery| journal.check_infrastructure().map(|()| recovery)) {
             Ok(recovery) => (recovery, None),
-            Err(error) => (Recovery { took_ms: None, missing: None }, Some(redacted(error))),
+            Err(error) => (Recovery::default(), Some(redacted(error))),
         };
     recovery.missing = recovery.missing.as_deref().map(redact);
     // The cluster's findings come first, because they may waive a lack of evidence.
@@ -387,7 +385,9 @@ pub(crate) async fn run_and_record(
     if let (Err(lost), None) = (recorder.finish(), &failure) {
         findings.add(run_failure_finding(failure.insert(lost.into())));
     }
-    let notes = [unwritable.into_iter().collect(), capabilities.notes(plan), warnings].concat();
+    let mut notes =
+        [unwritable.into_iter().collect(), capabilities.notes(plan), of_commands].concat();
+    notes.extend(caveat.into_iter().chain(figure).map(|text| Note::new(NoteKind::Scope, text)));
     Ok(Some(RecordedRun {
         recovery,
         failure,
@@ -396,8 +396,7 @@ pub(crate) async fn run_and_record(
         data,
         deletion_of_keys,
         notes,
-        caveats,
-        figure,
+        detected_model,
         late_writes,
         probe: run.take_probe_log(),
     }))
@@ -413,7 +412,8 @@ pub(super) fn with_panic(mut finding: Finding, directory: &RunDir) -> Finding {
             find_panic(&logs::last_lines(directory, node, 0).collect::<Vec<_>>().join("\n"))?;
         Some([vec![format!("{node} has logged a panic:")], panic].concat())
     };
-    if UnsettledKind::read(&finding.message) != UnsettledKind::NodeExited {
+    // The finding about a node that has exited quotes its log already.
+    if finding.exit.is_none() {
         finding
             .details
             .extend(nodes.iter().find_map(quote).iter().flatten().map(|line| redact(line)));

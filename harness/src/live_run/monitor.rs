@@ -144,7 +144,7 @@ pub(super) async fn has_evident_violation(plan: &Plan, directory: &RunDir) -> bo
     let directory = directory.clone();
     let check = move || {
         let scope = Scope { all: false, limits: Options::within(QUICK_CHECK_TIME) };
-        let end = (Recovery { took_ms: Some(0), missing: None }, Findings::default());
+        let end = (Recovery { took_ms: Some(0), ..Recovery::default() }, Findings::default());
         !plan.is_long()
             && judge_file(&plan, &directory, end, &scope)
                 .is_ok_and(|judged| judged.results.verdict == VerdictKind::Violation)

@@ -22,7 +22,6 @@ use super::late_writes::{self, ObservedDelays};
 use super::live::{self, RecordedRun, RunControl, RunError, Tally, Watcher, wait_until_set};
 use super::monitor::{CheckerThread, LongRunSummary, final_results};
 use super::own_program::own_program_command;
-use crate::facts::notes::{Note, NoteKind};
 use crate::judge::Judged;
 use crate::judge::check::Scope;
 use crate::judge::coverage::error_responses_message;
@@ -31,6 +30,7 @@ use crate::operation::Operation;
 use crate::plan::Plan;
 use crate::plan::file::PlanFile;
 use crate::results::Results;
+use crate::results::note::{Note, NoteKind};
 use crate::run::probe::log::ProbeLog;
 use crate::run::recovery::Recovery;
 use crate::run_files::inputs;
@@ -178,8 +178,7 @@ impl<'a> Runner<'a> {
             data,
             deletion_of_keys,
             notes,
-            caveats,
-            figure,
+            detected_model,
             late_writes,
             probe,
         } = ending?.ok_or(RunnerError::Stopped)?;
@@ -190,7 +189,13 @@ impl<'a> Runner<'a> {
         }
         // The check during the run has seen any outcomes that were discarded later.
         let is_corrected = findings.iter().any(|it| it.name.as_deref() == Some(DISCARDED_OUTCOMES));
-        let checker_thread = checker_thread.filter(|_| !is_corrected);
+        let checker_thread = checker_thread.filter(|_| !is_corrected && detected_model.is_none());
+        // `check`, `report` and `again` take the model from the stored plan.
+        if let Some(model) = &detected_model {
+            file.plan.workload = plan.workload.with_model(model);
+            file.write(directory).map_err(RunnerError::Save)?;
+        }
+        let plan = &Plan { workload: file.plan.workload, ..plan.clone() };
         let check = FinalCheck { plan, directory, recovery, findings };
         let mut judged = match check.check_until_stopped(checker_thread, stop).await {
             Ok(judged) => judged,
@@ -199,58 +204,50 @@ impl<'a> Runner<'a> {
         let results = &mut judged.results;
         // A violation found during the run still counts if the final check is undecided.
         let is_undecided = results.verdict != VerdictKind::Violation
-            && results.findings().iter().any(|it| it.kind == FindingKind::Undecided);
+            && results.findings.iter().any(|it| it.kind == FindingKind::Undecided);
         if let Some(proved) = violation.borrow().clone().filter(|_| is_undecided && !is_corrected) {
             results.add_finding(proved);
         }
         if results.verdict == VerdictKind::Violation {
-            results.figures.extend(decisive_responses(results, &transcript));
-            results.figures.extend(data.save_to_run_dir(directory));
+            results.notes.extend(decisive_responses(results, &transcript));
+            let saved = data.save_to_run_dir(directory);
+            results.notes.extend(saved.map(|text| Note::new(NoteKind::NodeData, text)));
         }
         // A long run waits without knowing whether a write is missing.
         let is_missing = has_provisional_violation(&results.guarantees);
         if let Some(outcome) = late_writes.filter(|outcome| outcome.have_appeared || is_missing) {
             let is_lost =
                 |it: &Finding| it.kind == FindingKind::Guarantee && !it.is_certain_violation();
-            delays.inspect(|delays| delays.add(outcome, results.findings().iter().any(is_lost)));
-            let wait = late_writes::describe(outcome, is_wait_shortened);
-            if outcome.have_appeared {
-                results.figures.push(wait);
-            } else {
-                results.add_warning(&wait);
-            }
+            delays.inspect(|delays| delays.add(outcome, results.findings.iter().any(is_lost)));
+            results
+                .notes
+                .push(Note::measurement(late_writes::describe(outcome, is_wait_shortened)));
         }
         if results.verdict != VerdictKind::Violation {
-            notes.iter().for_each(|note| results.add_warning(note));
+            results.notes.extend(notes);
         }
         if results.verdict == VerdictKind::Valid {
-            let as_figure =
-                |caveat: &String| Note { kind: NoteKind::Caveat, text: caveat }.to_string();
-            results.figures.extend(caveats.iter().map(as_figure));
-            results.figures.extend(figure);
             if let Some(deletion) = deletion_of_keys {
-                results.figures.push(redact(&deletion.await));
+                results.notes.push(Note::measurement(redact(&deletion.await)));
             }
             let missed = missed_failover(system, results, &judged.history, file.awaits_failovers);
-            results
-                .figures
-                .extend(missed.map(|(kind, text)| Note { kind, text: &text }.to_string()));
+            results.notes.extend(missed);
         }
         let commands = plan.workload.commands().and_then(|commands| commands.list().ok());
-        let skipped_files = commands.as_deref().and_then(skipped_files_warning);
-        let responses = error_responses_message(&judged.history, &results.coverage);
-        for warning in
-            [inputs_warning, skipped_files, system.unused_setting(), responses].iter().flatten()
-        {
-            results.add_warning(warning);
+        for (name, warning) in [
+            ("inputs", inputs_warning),
+            ("skipped-files", commands.as_deref().and_then(skipped_files_warning)),
+            ("unused-setting", system.unused_setting()),
+            ("error-responses", error_responses_message(&judged.history, &results.coverage)),
+        ] {
+            results.notes.extend(warning.map(|text| Note::setup(name, text)));
         }
-        if results.findings().iter().any(|it| it.kind.verdict() == VerdictKind::Violation) {
+        if results.findings.iter().any(|it| it.kind.verdict() == VerdictKind::Violation) {
             transcript_saved = transcript_saved.and(transcript.save_requests(directory));
         }
         if let Err(error) = transcript_saved {
-            results
-                .figures
-                .push(format!("the server's details or requests were not saved: {error}"));
+            let text = format!("the server's details or requests were not saved: {error}");
+            results.notes.push(Note::setup("transcript", text));
         }
         results.stopped_by = is_stopped_by_violation.then(|| STOPPED_BY_VIOLATION.to_owned());
         if let Some(timeout) = file.recovery_timeout() {
@@ -258,6 +255,7 @@ impl<'a> Runner<'a> {
         }
         if !system.is_selectable() {
             results.reproduce = system.repeat_command(plan).unwrap_or_else(own_program_command);
+            results.in_own_program = true;
         }
         system.annotate(&mut judged);
         Ok(Finished { judged, failure, probe })
@@ -342,7 +340,7 @@ impl<'a> Runner<'a> {
 
 /// Returns a note with the raw response of the operation that fails in the counterexample, and one for
 /// the last update beside it. A store file that misreads either causes a false violation.
-fn decisive_responses(results: &Results, transcript: &Transcript) -> Vec<String> {
+fn decisive_responses(results: &Results, transcript: &Transcript) -> Vec<Note> {
     let proof = results.proof();
     let is_stuck = |line: &OperationLine| {
         results.finding.as_ref().is_some_and(|finding| finding.is_stuck(line))
@@ -354,7 +352,7 @@ fn decisive_responses(results: &Results, transcript: &Transcript) -> Vec<String>
     let others = proof.iter().filter(|line| Some(*line) != failing && is_update(line));
     let describe = |line: &&OperationLine| {
         let text = format!("to {}: {}", line.label, transcript.response_to(line.from_ns?)?);
-        Some(Note { kind: NoteKind::Response, text: &text }.to_string())
+        Some(Note::new(NoteKind::Response, text))
     };
     failing.into_iter().chain(others.max_by_key(|line| line.call)).filter_map(describe).collect()
 }

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::command::{upgrade_command, upgrade_kinds};
 use super::verbs::upgrade_schedule;
-use super::{JsonObject, change_text, elements, for_each_object};
+use super::{JsonObject, change_text, elements, for_each_object, prose};
 
 /// Converts a `campaign.json`. A campaign is resumed only if its commands equal those that are
 /// printed now, so their verbs are converted too.
@@ -32,6 +32,16 @@ fn upgrade_part(part: &mut Value) {
 /// Converts a line of a `runs.jsonl`.
 pub(crate) fn upgrade_line(line: &mut Value) {
     upgrade_part(line);
+    for_each_object(line, &|object| {
+        if let Some(measures) = object.get_mut("measures") {
+            elements(measures.get_mut("warnings")).for_each(upgrade_warning);
+        }
+        let is_crash =
+            object.contains_key("severity") && object.get("kind") == Some(&json!("crash"));
+        if let Some(Value::String(why)) = object.get("why").filter(|_| is_crash).cloned() {
+            prose::add_exit(object, &why);
+        }
+    });
     let Some(hunt) = line.get_mut("hunt") else { return };
     for verb in elements(hunt.pointer_mut("/choices/faults")) {
         change_text(Some(verb), upgrade_schedule);
@@ -43,6 +53,12 @@ pub(crate) fn upgrade_line(line: &mut Value) {
             upgrade_drill(object);
         }
     });
+}
+
+fn upgrade_warning(warning: &mut Value) {
+    if let Some(text) = warning.as_str() {
+        *warning = json!(prose::note_of_warning(text));
+    }
 }
 
 /// Converts the title of an anomaly. `lost writes` was once `no lost writes broken`, and then

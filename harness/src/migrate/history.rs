@@ -3,11 +3,14 @@
 //! A history has no header, and so no format number. Those of formats 1 to 8 are recognised by the
 //! names of their faults, and by those with which they record that one took effect.
 
+use std::collections::BTreeMap;
+
 use rashomon_checker::history::Value;
 use rashomon_checker::internal::history::event::{Event, Process};
 use rashomon_checker::internal::history::formats::jsonl;
 use rashomon_checker::internal::history::read::{ReadOptions, read_bytes_with};
 
+use super::prose;
 use super::verbs::{upgrade_schedule, upgrade_verb};
 
 /// The simulator's random faults that had today's verbs as their names, while scheduled faults had
@@ -37,8 +40,17 @@ pub(crate) fn upgrade(events: &mut [Event]) {
     if !events.iter().any(|event| is_fault(event) && has_old_name(event)) {
         return;
     }
+    let mut kinds = BTreeMap::new();
     for event in events.iter_mut().filter(|event| is_fault(event)) {
         let mut fields = fields(event).to_vec();
+        // A fault's first event is named after its kind.
+        let id = field(event, "fault").and_then(Value::as_int);
+        let kind = kinds.entry(id).or_insert_with(|| upgrade_verb(&event.f).to_owned());
+        let observed = field(event, "observed").and_then(Value::as_text);
+        if let Some(observation) = observed.and_then(|text| prose::observation(kind, text)) {
+            let (name, value) = observation.to_field();
+            fields.push((Value::text(name), value));
+        }
         for (key, value) in &mut fields {
             match (key.as_text(), value.as_text()) {
                 (Some("bit"), _) => *key = Value::text("took_effect"),

@@ -14,6 +14,7 @@
 //! | [`comparison`], [`shards`] | `comparison.json`, and the results of `--shard` |
 //! | `inputs` | the saved copies of a project's files |
 //! | `known_issues` | files of known issues |
+//! | `prose` | the facts that all of these held only as text |
 //! | [`verbs`], `command` | the schedules and commands in all of these |
 //!
 //! No conversion can supply what a release did not record. These stay optional, and their readers
@@ -27,8 +28,9 @@ pub mod comparison;
 pub mod history;
 pub(crate) mod inputs;
 pub(crate) mod known_issues;
-pub(crate) mod plan;
-pub(crate) mod results;
+pub mod plan;
+mod prose;
+pub mod results;
 pub mod scenario;
 pub mod shards;
 #[cfg(test)]

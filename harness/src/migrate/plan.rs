@@ -1,6 +1,11 @@
 //! `plan.toml`, and the plan inside other files.
 
+use std::path::Path;
+
+use super::is_unnumbered;
+use crate::run_files::run_dir::RunDir;
 use rashomon_checker::consistency::{Clocks, Guarantee};
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 use rashomon_checker::verdict::Guarantees;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -83,4 +88,15 @@ fn first_release_guarantees(store: &str, nodes: u64) -> Guarantees {
     let given = optional.into_iter().filter_map(|(guarantee, holds)| holds.then_some(guarantee));
     let clocks = if siblings { Clocks::Unknown } else { Clocks::Hybrid };
     Guarantees::only(Guarantees::eventual().others.into_iter().chain(given), clocks)
+}
+
+/// Returns the finding that the run with this `history` was killed, if it has a format that marks no
+/// end in a history. Such a run has no results. A copy of only its history and plan has no `nodes`.
+pub fn unfinished_run(history: &Path) -> Option<Finding> {
+    let run = RunDir::open(history.parent()?);
+    let plan: Value = toml::from_str(&std::fs::read_to_string(run.plan()).ok()?).ok()?;
+    let is_unfinished =
+        is_unnumbered(&plan) && run.path().join("nodes").is_dir() && !run.results().exists();
+    let message = "the run has no results.json, so it was killed before it ended";
+    is_unfinished.then(|| Finding::new(FindingKind::Interrupted, message))
 }

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::command::{move_settings_into_store, upgrade_command};
 use super::history::{UNSCHEDULED_KINDS, upgrade_sentence};
 use super::verbs::upgrade_schedule;
-use super::{change_text, elements, for_each_object, plan, rename};
+use super::{change_text, elements, for_each_object, plan, prose, rename};
 use crate::results::Results;
 
 /// The fields that format 1 named differently, as `(sibling, old name, current name)`. A rename
@@ -44,7 +44,19 @@ pub(crate) fn upgrade(results: &mut Value) {
         let move_settings = |command: &str| move_settings_into_store(command, &store);
         change_text(results.get_mut("reproduce"), move_settings);
     }
-    add_finding_of_verdict(results);
+    add_findings_of_verdict(results);
+    elements(results.get_mut("findings")).for_each(upgrade_finding);
+    results["notes"] = prose::notes_of_figures(&results["figures"]);
+    let command = results["reproduce"].as_str().unwrap_or_default();
+    results["in_own_program"] = (!command.is_empty() && !command.starts_with("rashomon ")).into();
+    for_each_object(results, &|step| {
+        let because = step.get("because").and_then(Value::as_str).unwrap_or_default();
+        if because.starts_with("the predicate read of")
+            && step.get("dependency") == Some(&json!("rw"))
+        {
+            step.insert("is_phantom".into(), true.into());
+        }
+    });
     if results["verdict"] == json!(VerdictKind::Valid) {
         change_text(results.get_mut("why"), |why| without_expected_anomaly(why).to_owned());
     }
@@ -52,8 +64,32 @@ pub(crate) fn upgrade(results: &mut Value) {
 
 /// Converts `remarks.json`, which had at most one problem: a violation of Maelstrom's protocol.
 pub(crate) fn upgrade_remarks(remarks: &mut Value) {
+    if let Some(figures) = remarks.get("figures") {
+        remarks["notes"] = prose::notes_of_figures(figures);
+    }
     if let Some(why) = remarks["broken"].as_str() {
         remarks["findings"] = json!([Finding::new(FindingKind::Protocol, why)]);
+    }
+}
+
+/// Returns whether the run with these `results` was simulated, although it has saved no scenario.
+pub fn was_simulated(results: &Results) -> bool {
+    results.reproduce.starts_with("rashomon sim ")
+}
+
+fn upgrade_finding(finding: &mut Value) {
+    let Some(finding) = finding.as_object_mut() else { return };
+    let message = finding.get("message").and_then(Value::as_str).unwrap_or_default().to_owned();
+    if let Some(time_ns) = prose::stated_time_ns(&message) {
+        finding.insert("time_ns".into(), time_ns.into());
+    }
+    if matches!(finding.get("kind").and_then(Value::as_str), Some("crash" | "not-recovered")) {
+        prose::add_exit(finding, &message);
+    }
+    if let Some(Value::Array(details)) = finding.get_mut("details")
+        && let Some(line) = details.pop_if(|line| line.as_str().is_some_and(prose::is_declaration))
+    {
+        finding.insert("declaration".into(), line);
     }
 }
 
@@ -77,6 +113,10 @@ fn upgrade_fault(fault: &mut Value) {
     for field in ["sentence", "observed"] {
         change_text(fault.get_mut(field), upgrade_sentence);
     }
+    let text = |field: &str| fault[field].as_str().unwrap_or_default();
+    if let Some(observation) = prose::observation(text("kind"), text("observed")) {
+        fault["observation"] = json!(observation);
+    }
 }
 
 /// The fields from which formats 1 and 2 explain a verdict.
@@ -97,14 +137,16 @@ struct StoredRecovery {
     missing: Option<IgnoredAny>,
 }
 
-/// Gives results without a list of findings the finding behind their verdict.
-fn add_finding_of_verdict(results: &mut Value) {
+/// Gives results without a list of findings the findings behind their verdict.
+fn add_findings_of_verdict(results: &mut Value) {
     if results.get("findings").is_some() {
         return;
     }
+    results["findings"] = json!([]);
     // Reading the converted file reports what is wrong with it.
     let Ok(stored) = StoredVerdict::deserialize(&*results) else { return };
     let findings = Findings::of_rows(&stored.guarantees);
+    results["findings"] = json!(findings);
     if findings.verdict() == stored.verdict {
         return;
     }

@@ -15,6 +15,7 @@
 //! `[["r", "x0", null], ["append", "x1", 7]]`. Its result is the same list with what the reads saw.
 
 pub(crate) mod functions;
+pub(crate) mod mismatch;
 pub(crate) mod transaction;
 
 use std::fmt;

@@ -19,6 +19,7 @@ use super::Plan;
 use super::store_name::as_given;
 use crate::operation::Operation;
 use crate::plan::request;
+use crate::results::note::{Note, NoteKind};
 use crate::system::profile::Profile;
 use crate::system::{System, Unsuitable};
 use crate::workload::name::WorkloadName;
@@ -389,24 +390,30 @@ impl Capabilities {
         self.missing_operations.iter().filter(is_used).cloned().collect()
     }
 
-    /// Returns a sentence for each part of `plan` that cannot be tested on this store.
-    pub fn notes(&self, plan: &Plan) -> Vec<String> {
-        let describe = |missing| match missing {
-            MissingOperation::Cas(why) => {
-                Some(format!("compare-and-set is not tested, only reads and writes: {why}"))
-            }
-            MissingOperation::AbsentRead(why) => Some(format!(
-                "reads of absent keys are not tested, so a write that vanishes is noticed only if its key \
-                 stays unreadable; list such a response in `nil` unless errors look the same: {why}"
-            )),
-            MissingOperation::Required { .. } => None,
-        };
-        let mut notes: Vec<String> =
-            self.missing_operations(plan).into_iter().filter_map(describe).collect();
+    /// Returns a note for each part of `plan` that cannot be tested on this store.
+    pub fn notes(&self, plan: &Plan) -> Vec<Note> {
+        let mut notes = Vec::new();
+        for missing in self.missing_operations(plan) {
+            let text = match missing {
+                MissingOperation::Cas(why) => {
+                    format!("compare-and-set is not tested, only reads and writes: {why}")
+                }
+                MissingOperation::AbsentRead(why) => format!(
+                    "reads of absent keys are not tested, so a write that vanishes is noticed only if its key \
+                     stays unreadable; list such a response in `nil` unless errors look the same: {why}"
+                ),
+                MissingOperation::Required { .. } => continue,
+            };
+            notes.push(Note::new(NoteKind::Scope, text));
+        }
         let FaultPlan::Given(schedule) = &plan.faults else { return notes };
         for fault in schedule.steps().iter().map(|step| &step.fault) {
-            let note = |why| format!("`{}` is not tested: {why}", fault.verb());
-            notes.extend(self.why_unsupported(fault).map(note).filter(|it| !notes.contains(it)));
+            let Some(why) = self.why_unsupported(fault) else { continue };
+            let note =
+                Note::setup(fault.verb(), format!("`{}` is not tested: {why}", fault.verb()));
+            if !notes.contains(&note) {
+                notes.push(note);
+            }
         }
         notes
     }

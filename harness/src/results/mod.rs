@@ -2,6 +2,7 @@
 //! at any time, but a field's meaning changes only with [`Results::SCHEMA`].
 
 pub(crate) mod messages;
+pub(crate) mod note;
 pub(crate) mod remarks;
 pub(crate) mod statistics;
 
@@ -17,8 +18,8 @@ use rashomon_checker::internal::verdict::guarantees::{self, LINEARIZABLE, Row, S
 use serde::{Deserialize, Serialize};
 
 use self::messages::MessageLine;
+use self::note::Note;
 use self::statistics::{Coverage, FunctionSummary};
-use crate::facts::notes::{Note, NoteKind};
 use crate::judge::cause::Cause;
 use crate::migrate;
 use crate::plan::Plan;
@@ -32,7 +33,7 @@ use crate::text::figures::{count, many};
 pub struct Results {
     /// The version of this schema.
     pub schema: u32,
-    /// The verdict, which follows from the [problems](Self::findings).
+    /// The verdict, which follows from the `findings`.
     pub verdict: VerdictKind,
     /// Whether the verdict is UNKNOWN because the run tested nothing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -48,12 +49,10 @@ pub struct Results {
     /// The diagnosis of the violation, if the history has enough information for one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<Cause>,
-    /// One entry for each guarantee that was checked, followed by one for each other finding, such
-    /// as a crash (see [`Row::is_finding`]). In JSON these are the two lists `guarantees` and
-    /// `findings`.
-    #[serde(flatten, with = "rows")]
-    #[cfg_attr(feature = "schema", schemars(with = "rows::Fields"))]
+    /// The result of each guarantee that was checked.
     pub guarantees: Vec<Row>,
+    /// Every reason why the run is not valid.
+    pub findings: Findings,
     /// Whether and how quickly the store recovered after all faults were healed.
     pub recovery: Recovery,
     /// The faults, leader changes and reads that the run covered.
@@ -61,10 +60,10 @@ pub struct Results {
     /// Statements from the system's documentation about the reported anomaly, one per line.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
-    /// Additional measurements and notes, one per line. A line that starts with `warning: ` limits
-    /// what the verdict shows.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub figures: Vec<String>,
+    /// What the run reports besides its findings. JSON also has these as text, in `figures`.
+    #[serde(flatten, with = "notes")]
+    #[cfg_attr(feature = "schema", schemars(with = "notes::Fields"))]
+    pub notes: Vec<Note>,
     /// Outcome counts and latencies for each operation type.
     pub functions: Vec<FunctionSummary>,
     /// Messages that the nodes involved in the violation exchanged before it, if messages were
@@ -76,6 +75,9 @@ pub struct Results {
     pub stopped_by: Option<String>,
     /// The command that repeats the run.
     pub reproduce: String,
+    /// Whether the store exists only in the program or test that made the run.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub in_own_program: bool,
     /// The run's directory.
     pub run: PathBuf,
     /// The run's plan.
@@ -89,8 +91,7 @@ impl Results {
 
     /// Returns the command that repeats the run, if only the user's own program or test can do so.
     pub fn own_program_command(&self) -> Option<&str> {
-        let is_ours = self.reproduce.is_empty() || self.reproduce.starts_with("rashomon ");
-        (!is_ours).then_some(&self.reproduce)
+        self.in_own_program.then_some(&self.reproduce)
     }
 
     /// Returns the names of n1, n2 and so on that the run's faults, schedule or directory record, if
@@ -126,46 +127,43 @@ impl Results {
         migrate::from_json(json, migrate::results::upgrade)
     }
 
-    /// Returns every reason why the run is not valid.
-    pub fn findings(&self) -> Findings {
-        Findings::of_rows(&self.guarantees)
-    }
-
-    /// Returns the result of each guarantee that was checked.
-    pub fn checked_guarantees(&self) -> impl Iterator<Item = &Row> {
-        self.guarantees.iter().filter(|row| !row.is_finding())
-    }
-
     /// Adds a finding and recomputes the verdict.
     pub fn add_finding(&mut self, finding: finding::Finding) {
-        let mut findings = self.findings();
-        findings.add(finding);
-        self.set_findings(&findings);
+        self.findings.add(finding);
+        self.update_verdict();
     }
 
     /// Excludes findings of `kind` from the verdict and recomputes it. A guarantee cannot be
     /// waived: plan the run with different guarantees instead.
     pub fn waive(&mut self, kind: FindingKind) {
-        let mut findings = self.findings();
-        findings.waive(kind);
-        self.set_findings(&findings);
+        self.findings.waive(kind);
+        self.update_verdict();
     }
 
     /// Puts the finding with this `message` before the others of its kind, and so in the headline.
     pub fn lead_with(&mut self, message: &str) {
         let (first, others): (Vec<_>, Vec<_>) =
-            self.findings().into_iter().partition(|finding| finding.message == message);
-        self.set_findings(&first.into_iter().chain(others).collect());
+            self.findings.iter().cloned().partition(|finding| finding.message == message);
+        self.findings = first.into_iter().chain(others).collect();
+        self.update_verdict();
     }
 
-    /// Replaces the findings, and derives the verdict from them.
-    pub(crate) fn set_findings(&mut self, findings: &Findings) {
-        findings.attach_to(&mut self.guarantees);
-        let findings = self.findings();
-        (self.verdict, self.untested) = (findings.verdict(), findings.is_untested());
-        self.why = findings
-            .decisive()
-            .map_or_else(|| self.valid_verdict_sentence(), |it| it.message.clone());
+    /// Recomputes the findings that the guarantees imply, and then the verdict.
+    pub fn update_verdict(&mut self) {
+        let mut findings = Findings::of_rows(&self.guarantees);
+        let is_of_row = |other: &finding::Finding| {
+            findings.iter().any(|own| (own.kind, &own.name) == (other.kind, &other.name))
+        };
+        let others: Vec<_> =
+            self.findings.iter().filter(|other| !is_of_row(other)).cloned().collect();
+        findings.extend(others);
+        self.verdict = findings.verdict();
+        self.untested = findings.is_untested();
+        self.why = match findings.decisive() {
+            Some(finding) => finding.message.clone(),
+            None => self.valid_verdict_sentence(),
+        };
+        self.findings = findings;
     }
 
     /// Returns the sentence for a VALID verdict, which lists the guarantees that held.
@@ -195,8 +193,8 @@ impl Results {
     /// Returns the guarantee to explain in reports. This is the guarantee that decides the verdict.
     /// For a valid run, it is a violated guarantee that the store does not claim, if there is one.
     pub fn explained(&self) -> Option<&Row> {
-        let mut rows = self.checked_guarantees();
-        if let Some(decisive) = self.findings().decisive() {
+        let mut rows = self.guarantees.iter();
+        if let Some(decisive) = self.findings.decisive() {
             return rows.find(|row| finding::Finding::of_row(row).as_ref() == Some(decisive));
         }
         // Isolation levels are ordered so that the weakest violated one comes first.
@@ -204,19 +202,9 @@ impl Results {
         rows.filter(is_example).find(|row| !row.given && row.verdict == Status::Violated)
     }
 
-    /// Adds a warning that limits what the verdict shows. Reports print it next to the verdict.
-    pub fn add_warning(&mut self, warning: &str) {
-        self.figures.push(Note { kind: NoteKind::Warning, text: warning }.to_string());
-    }
-
-    /// Returns the lines of [`figures`](Self::figures) with their kinds.
-    pub fn notes(&self) -> impl Iterator<Item = Note<'_>> {
-        self.figures.iter().map(|line| Note::read(line))
-    }
-
-    /// Returns the [warnings about the verdict](Self::add_warning).
+    /// Returns the text of the notes that reports show as warnings, next to the verdict.
     pub fn verdict_warnings(&self) -> impl Iterator<Item = &str> {
-        self.notes().filter(|note| note.kind == NoteKind::Warning).map(|note| note.text)
+        self.notes.iter().filter(|note| note.is_warning()).map(|note| note.text.as_str())
     }
 
     /// Returns the file name of the run's history.
@@ -231,6 +219,7 @@ impl Results {
         if let Some(index) = self.guarantees.iter().position(is_wanted) {
             self.guarantees[index].given = true;
             self.guarantees[..=index].rotate_right(1);
+            self.update_verdict();
         }
     }
 
@@ -274,33 +263,29 @@ impl Results {
     }
 }
 
-/// Serialises [`Results::guarantees`] as the two JSON fields `guarantees` and `findings`.
-mod rows {
-    use std::borrow::Cow;
-
-    use rashomon_checker::internal::verdict::finding::Findings;
-    use rashomon_checker::internal::verdict::guarantees::Row;
+/// Serialises [`Results::notes`] as the two JSON fields `notes` and `figures`.
+mod notes {
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    use super::note::Note;
 
     #[derive(Serialize, Deserialize)]
     #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-    pub(super) struct Fields<'a> {
-        /// The result of each guarantee that was checked.
-        guarantees: Vec<Cow<'a, Row>>,
-        /// Every reason why the run is not valid.
-        #[serde(default)]
-        findings: Findings,
+    pub(super) struct Fields {
+        /// What the run reports besides its findings. A note cannot affect the verdict.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        notes: Vec<Note>,
+        /// The text of each note. A line that starts with `warning: ` limits what the verdict shows.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        figures: Vec<String>,
     }
 
-    pub(super) fn serialize<S: Serializer>(rows: &[Row], serializer: S) -> Result<S::Ok, S::Error> {
-        let guarantees = rows.iter().filter(|row| !row.is_finding()).map(Cow::Borrowed).collect();
-        Fields { guarantees, findings: Findings::of_rows(rows) }.serialize(serializer)
+    pub(super) fn serialize<S: Serializer>(notes: &[Note], to: S) -> Result<S::Ok, S::Error> {
+        let figures = notes.iter().map(Note::as_figure).collect();
+        Fields { notes: notes.to_vec(), figures }.serialize(to)
     }
 
-    pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Row>, D::Error> {
-        let Fields { guarantees, findings } = Fields::deserialize(from)?;
-        let mut rows = guarantees.into_iter().map(Cow::into_owned).collect();
-        findings.attach_to(&mut rows);
-        Ok(rows)
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Note>, D::Error> {
+        Fields::deserialize(from).map(|fields| fields.notes)
     }
 }

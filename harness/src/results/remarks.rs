@@ -7,7 +7,7 @@ use rashomon_checker::internal::verdict::finding::Finding;
 use serde::Deserialize;
 use serde::Serialize;
 
-use crate::facts::notes::{Note, NoteKind};
+use super::note::Note;
 use crate::judge::check;
 use crate::run_files::redaction;
 use crate::run_files::run_dir::RunDir;
@@ -19,19 +19,18 @@ pub struct Remarks {
     /// Warnings from the system's documentation, one per line.
     #[serde(default)]
     pub warnings: Vec<String>,
-    /// Measurements, one per line.
+    /// Measurements, and warnings about the setup.
     #[serde(default)]
-    pub figures: Vec<String>,
+    pub notes: Vec<Note>,
     /// The problems that showed only when the cluster stopped.
     #[serde(default)]
     pub findings: Vec<Finding>,
 }
 
 impl Remarks {
-    /// Creates remarks that consist of [warnings about the verdict](super::Results::add_warning).
-    pub fn of_warnings(warnings: impl IntoIterator<Item = String>) -> Self {
-        let line = |text: String| Note { kind: NoteKind::Warning, text: &text }.to_string();
-        Remarks { figures: warnings.into_iter().map(line).collect(), ..Remarks::default() }
+    /// Creates remarks that consist of `notes`.
+    pub fn of_notes(notes: impl IntoIterator<Item = Note>) -> Self {
+        Remarks { notes: notes.into_iter().collect(), ..Remarks::default() }
     }
 
     /// Adds these remarks to those that are already saved in `directory`.
@@ -40,15 +39,18 @@ impl Remarks {
     /// Fails if the file cannot be written.
     pub fn add_to(mut self, directory: &RunDir) -> io::Result<()> {
         let saved = check::remarks(directory).unwrap_or_default();
-        self.figures.iter_mut().for_each(|it| *it = redaction::redact(it));
+        for note in &mut self.notes {
+            note.text = redaction::redact(&note.text);
+        }
         for finding in &mut self.findings {
             let texts = finding.details.iter_mut().chain(&mut finding.name);
+            let texts = texts.chain(&mut finding.declaration);
             texts.chain([&mut finding.message]).for_each(|it| *it = redaction::redact(it));
         }
         // Several nodes may add the same note.
-        self.figures.retain(|figure| !saved.figures.contains(figure));
+        self.notes.retain(|note| !saved.notes.contains(note));
         self.warnings.extend(saved.warnings);
-        self.figures.extend(saved.figures);
+        self.notes.extend(saved.notes);
         self.findings.extend(saved.findings);
         fs::write(directory.remarks(), serde_json::to_vec(&self)?)
     }
@@ -63,10 +65,10 @@ mod tests {
     fn remarks_from_several_sources_are_all_saved() {
         let directory = tempfile::tempdir().unwrap();
         let directory = RunDir::open(directory.path());
-        for warning in ["clients", "disks"] {
-            Remarks::of_warnings([warning.to_owned()]).add_to(&directory).unwrap();
+        let [clients, disks] = ["clients", "disks"].map(Note::measurement);
+        for note in [&clients, &disks, &clients] {
+            Remarks::of_notes([note.clone()]).add_to(&directory).unwrap();
         }
-        let saved = check::remarks(&directory).unwrap();
-        assert_eq!(saved.figures, ["warning: disks", "warning: clients"]);
+        assert_eq!(check::remarks(&directory).unwrap().notes, [disks, clients]);
     }
 }

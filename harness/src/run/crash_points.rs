@@ -7,7 +7,7 @@ use rashomon_nemesis::internal::language::fault::crash_point::CrashPoint;
 
 use super::entry::Entry;
 use super::fault_log::{self, FaultSpan};
-use crate::facts::faults::Observed;
+use super::observation::Observation;
 
 /// Fault kind recorded when a thread is suspended at a crash point, or when a crash point was never
 /// reached.
@@ -85,8 +85,8 @@ impl FaultSpan {
     /// Returns the stack trace, innermost function first, if this fault is a thread suspended at a
     /// crash point. The result is empty if the stack is unknown.
     pub fn stack(&self) -> Option<Vec<&str>> {
-        match Observed::read(&self.observed) {
-            Observed::Stack(frames) if self.kind == CRASH_POINT => Some(frames),
+        match &self.observation {
+            Some(Observation::Stack(frames)) => Some(frames.iter().map(String::as_str).collect()),
             _ => None,
         }
     }

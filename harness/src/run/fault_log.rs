@@ -25,7 +25,7 @@ use serde::{Deserialize, Serialize};
 use super::crash_points::{ADMIN, CRASH_POINT, CUSTOM, DISK_ERROR};
 use super::entry::Entry;
 use super::node_names::{NodeNames, replace_words};
-use crate::facts::faults::Observed;
+use super::observation::Observation;
 use crate::migrate;
 use crate::workload::name::WorkloadName;
 
@@ -54,6 +54,9 @@ pub struct FaultSpan {
     pub took_effect_ns: Option<u64>,
     /// The observed effect, such as `stopped 118 messages`.
     pub observed: String,
+    /// The part of that effect which affects how the run is analysed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub observation: Option<Observation>,
     /// Whether this is one of the simulator's random faults of a clock, a disk or a CPU. These
     /// differ from the scheduled faults of the same `kind`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -202,8 +205,8 @@ impl FaultSpan {
     /// Returns the number of steps at the end of the sequence that did not begin, if this is the
     /// record of those steps.
     pub(crate) fn steps_left(&self) -> Option<usize> {
-        match Observed::read(&self.observed) {
-            Observed::StepsLeft(steps) if self.kind == SEQUENCE => Some(steps),
+        match self.observation {
+            Some(Observation::StepsLeft(steps)) => Some(steps),
             _ => None,
         }
     }
@@ -216,7 +219,7 @@ impl FaultSpan {
     /// Returns whether this is a power loss that is known to have discarded no data.
     pub(crate) fn discarded_nothing(&self) -> bool {
         let is_power_loss = matches!(self.action(), Some(Action::Shutdown(Shutdown::PowerLoss, _)));
-        is_power_loss && Observed::read(&self.observed) == Observed::DiscardedNothing
+        is_power_loss && self.observation == Some(Observation::DiscardedNothing)
     }
 
     /// Returns the node of a crash point or a disk error.
@@ -342,12 +345,23 @@ pub fn took_effect(id: u64) -> Entry {
 
 /// Returns the history entry for a healed fault, with its observed effect.
 pub fn healed(id: u64, took_effect: bool, observed: &str) -> Entry {
-    let value = map_value([
+    healed_with(id, took_effect, observed, None)
+}
+
+/// Like [`healed`], but also records an `observation`.
+pub(super) fn healed_with(
+    id: u64,
+    took_effect: bool,
+    observed: &str,
+    observation: Option<Observation>,
+) -> Entry {
+    let mut fields = vec![
         ("fault", int_value(id)),
         ("took_effect", Value::Bool(took_effect)),
         ("observed", Value::text(observed)),
-    ]);
-    non_client_entry("nemesis", "heal", value)
+    ];
+    fields.extend(observation.map(|fact| fact.to_field()));
+    non_client_entry("nemesis", "heal", map_value(fields))
 }
 
 /// Returns whether `entry` records that a fault took effect.
@@ -424,6 +438,7 @@ pub fn faults(events: &[Event]) -> Vec<FaultSpan> {
                 span.to_ns = event.time;
                 span.took_effect = is_set(&event.value, "took_effect");
                 span.observed = text_field(&event.value, "observed");
+                span.observation = Observation::of_event(&event.value);
             }
             (TOOK_EFFECT, Some(span)) => {
                 (span.took_effect, span.took_effect_ns) = (true, event.time);
@@ -441,6 +456,7 @@ pub fn faults(events: &[Event]) -> Vec<FaultSpan> {
                     took_effect: false,
                     took_effect_ns: None,
                     observed: "not healed before the history ends".into(),
+                    observation: None,
                     unscheduled: is_set(&event.value, "unscheduled"),
                 };
                 spans.insert(id, span);
@@ -498,7 +514,7 @@ pub(super) fn field<'a>(value: &'a Value, name: &str) -> Option<&'a Value> {
     pairs.iter().find(|(key, _)| key.as_text() == Some(name)).map(|(_, value)| value)
 }
 
-fn is_set(value: &Value, name: &str) -> bool {
+pub(super) fn is_set(value: &Value, name: &str) -> bool {
     field(value, name) == Some(&Value::Bool(true))
 }
 

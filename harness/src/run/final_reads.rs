@@ -17,6 +17,7 @@ use super::node_names::NodeNames;
 use crate::operation::Operation;
 use crate::operation::transaction::steps;
 use crate::system::Unsettled;
+use crate::system::obstacle::Obstacle;
 
 /// Maximum number of characters of a value shown in a message.
 const MAX_VALUE_CHARS: usize = 80;
@@ -137,6 +138,7 @@ impl FinalReads {
         let per_node: Vec<String> = per_node.collect();
         let on = key.map_or(String::new(), |key| format!(" on {}", key.name()));
         Some(Unsettled {
+            kind: Obstacle::Disagreement,
             why: format!("the nodes do not agree{on}: {}", per_node.join("; ")),
             state,
         })

@@ -8,6 +8,7 @@
 //! `start` begins a fault in some tests, and starts a node in others. The other operations of the
 //! history show which it is.
 
+use crate::run::observation::Observation;
 use std::collections::BTreeSet;
 
 use rashomon_checker::internal::history::event::{Event, Process};
@@ -75,6 +76,7 @@ pub(crate) fn faults(events: &[Event]) -> Vec<FaultSpan> {
             took_effect: true,
             took_effect_ns: None,
             observed: if stopped.is_some() { OBSERVED_STOP } else { OBSERVED }.into(),
+            observation: (!lasts).then_some(Observation::UnknownDuration),
             unscheduled: false,
         });
     }
@@ -97,7 +99,7 @@ fn is_service(suffix: &str, names: &[&str]) -> bool {
 
 /// Returns whether `fault` is a Jepsen operation whose name does not say how long its effect lasts.
 pub(crate) fn is_unrecognised(fault: &FaultSpan) -> bool {
-    fault.observed == OBSERVED && !lasts(&fault.kind)
+    fault.observation == Some(Observation::UnknownDuration)
 }
 
 fn lasts(f: &str) -> bool {

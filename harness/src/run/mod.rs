@@ -41,6 +41,7 @@ pub(crate) mod live_hooks;
 pub(crate) mod liveness;
 pub(crate) mod machine;
 pub(crate) mod node_names;
+pub(crate) mod observation;
 pub(crate) mod orders;
 pub(crate) mod probe;
 pub(crate) mod recovery;

@@ -19,7 +19,7 @@ use rashomon_nemesis::Node;
 
 use super::entry::Entry;
 use super::final_readers::{FINAL_READERS, name_final_readers};
-use crate::facts::faults::Observed;
+use super::observation::Observation;
 
 const LEGEND_SEPARATOR: &str = " # ";
 const AUXILIARY: &str = "auxiliary";
@@ -165,17 +165,16 @@ impl NodeNames {
             return entry;
         };
         let is_fault = &**process == "nemesis";
+        // The name of a function may look like that of a node.
+        let has_stack = matches!(Observation::of_event(&entry.value), Some(Observation::Stack(_)));
         let rename = |field: &str, text: &str| match field {
             _ if !self.has_legend => is_fault.then(|| self.rename_in_text(text)),
             // A fault that found no target has only its kind as its text.
             "done" if is_fault && text != &*entry.f => {
                 Some(format!("{text}{LEGEND_SEPARATOR}{}", self.legend()))
             }
-            "sentence" | "observed"
-                if is_fault && !matches!(Observed::read(text), Observed::Stack(_)) =>
-            {
-                Some(self.rename_in_text(text))
-            }
+            "sentence" if is_fault => Some(self.rename_in_text(text)),
+            "observed" if is_fault && !has_stack => Some(self.rename_in_text(text)),
             "node" if &*entry.f == "leader" => Some(self.rename_in_text(text)),
             _ => None,
         };

@@ -13,7 +13,6 @@ use rashomon_nemesis::Node;
 use super::redaction::files::is_secret_file;
 use super::redaction::masked::Masked;
 use super::run_dir::RunDir;
-use crate::facts::notes::NODE_DATA_NOTE;
 
 /// Maximum data kept per node, in bytes. Blocks of zeros are stored as holes and do not count.
 const LIMIT: u64 = 64 << 20;
@@ -61,7 +60,8 @@ impl NodeDataDirs {
             rashomon_nemesis::internal::inject::hosts::confinement::container_files::ContainerFiles::reveal(&target);
             has_files |= fs::read_dir(&target).is_ok_and(|mut entries| entries.next().is_some());
         }
-        (has_files || !problems.is_empty()).then(|| format!("{NODE_DATA_NOTE}{problems}"))
+        (has_files || !problems.is_empty())
+            .then(|| format!("the nodes' data is kept in nodes/*/data{problems}"))
     }
 }
 

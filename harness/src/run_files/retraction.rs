@@ -76,7 +76,10 @@ impl Retraction {
         })?;
         let mut index = 0;
         for_each_event(path, |event| {
-            if Finding::of_event(event).is_some_and(|it| self.findings.contains(&it)) {
+            let is_retracted = |recorded: Finding| {
+                self.findings.iter().any(|finding| finding.message == recorded.message)
+            };
+            if Finding::of_event(event).is_some_and(is_retracted) {
                 return Ok(());
             }
             index += 1;

@@ -7,6 +7,7 @@
 pub(crate) mod client_state;
 pub(crate) mod cluster_state;
 pub(crate) mod command_environment;
+pub(crate) mod obstacle;
 pub(crate) mod profile;
 pub(crate) mod properties;
 pub(crate) mod variation;
@@ -17,6 +18,7 @@ use client_state::SessionId;
 use cluster_state::Ending;
 use cluster_state::Membership;
 use cluster_state::Survivors;
+use obstacle::Obstacle;
 use properties::Properties;
 use std::collections::BTreeSet;
 use std::future::Future;
@@ -422,7 +424,7 @@ pub struct Applied {
 }
 
 /// The final state of a healed fault.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Ended {
     /// The fault's ID in the history.
     pub fault: u64,
@@ -430,11 +432,15 @@ pub struct Ended {
     pub took_effect: bool,
     /// Description of the observed effect.
     pub observed: String,
+    /// Whether the fault is a power loss that is known to have discarded no data.
+    pub discarded_nothing: bool,
 }
 
 /// The reason why a cluster has not converged yet.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Unsettled {
+    /// The kind of problem. By default, a node does not serve requests.
+    pub kind: Obstacle,
     /// Description of the problem, such as `n2 does not answer`.
     pub why: String,
     /// A digest of the nodes' state. The cluster counts as making progress while this changes.

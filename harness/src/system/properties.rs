@@ -18,6 +18,8 @@ pub struct Properties {
     pub shares_localhost: bool,
     /// Whether some threads of a paused node may keep running.
     pub has_partial_pauses: bool,
+    /// Whether the user has stated that their commands use the store, where that cannot be counted.
+    pub assumes_contact: bool,
     /// Executes the system's runs, if it has virtual time.
     pub virtual_time: Option<Arc<dyn VirtualTime>>,
 }

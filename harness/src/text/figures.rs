@@ -49,6 +49,11 @@ pub fn size(bytes: usize) -> String {
     }
 }
 
+/// Formats the start of a message about something that happened at `time`: `at 1.2 s`.
+pub(crate) fn at_time(time: std::time::Duration) -> String {
+    format!("at {:.1} s", time.as_secs_f64())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

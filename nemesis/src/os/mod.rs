@@ -3,6 +3,7 @@
 #[cfg(target_os = "linux")]
 pub(crate) mod architecture;
 pub(crate) mod child;
+pub mod connection_watch;
 pub(crate) mod crash_signal;
 pub mod exchange;
 pub mod guest;

@@ -70,6 +70,7 @@ pub(super) fn write(
         }
     }
     write_details(page, details);
+    write_details(page, main.and_then(|it| it.declaration.clone()).as_slice());
     write_counterexample(page, finding, example);
     if let Some(logs) = logs.filter(|_| is_kind_of_finding(guarantee) || guarantee == CONVERGENCE) {
         logs.write_warnings(page, why);
@@ -84,7 +85,8 @@ pub(super) fn write(
     }
     let is_evidence =
         |other: &Finding| other.waived && other.name.as_deref() == Some(TERM_WENT_BACK);
-    for evidence in example.iter().flat_map(|run| run.results.findings()).filter(is_evidence) {
+    for evidence in example.iter().flat_map(|run| run.results.findings.clone()).filter(is_evidence)
+    {
         page.paragraph(format!("A possible cause: {}.", page.escape(&evidence.message)));
     }
     if finding.symptoms.len() > 1 {
@@ -134,7 +136,7 @@ fn detection(violation: &Finding) -> Option<&'static str> {
 /// Returns the violations of the example run, the decisive one first. Of several violated
 /// guarantees, only the first is included, because the others usually restate it.
 fn violations(example: &Example<'_>) -> Vec<Finding> {
-    let findings = example.results.findings();
+    let findings = &example.results.findings;
     let all = findings.decisive().into_iter().chain(findings.iter());
     let mut violations: Vec<Finding> = Vec::new();
     for finding in all.filter(|it| it.kind.verdict() == VerdictKind::Violation) {

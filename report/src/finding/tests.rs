@@ -47,7 +47,7 @@ fn stale_read() -> Results {
     .unwrap();
     let history = include_bytes!("../terminal/expected/stale.jsonl");
     let events = read_bytes(history, "h.jsonl", Some(Format::Jsonl)).unwrap().events;
-    let recovery = Recovery { took_ms: Some(412), missing: None };
+    let recovery = Recovery { took_ms: Some(412), ..Recovery::default() };
     judge_events(&plan, &events, recovery, &Scope::simulated(true)).unwrap().results
 }
 
@@ -154,6 +154,7 @@ fn repeated_faults_are_one_step_and_crash_points_are_explained() {
         took_effect: true,
         took_effect_ns: None,
         observed: String::new(),
+        observation: None,
         unscheduled: false,
     };
     let admin = |id| {

@@ -32,6 +32,7 @@ use rashomon_checker::internal::common::text::truncate_with_ellipsis;
 use rashomon_checker::internal::explain::Explanation;
 use rashomon_checker::internal::verdict::check::self_checked::SELF_CHECKED;
 use rashomon_checker::internal::verdict::counterexample::Counterexample as Finding;
+use rashomon_checker::internal::verdict::finding::{self, Findings};
 use rashomon_checker::internal::verdict::guarantees::{self, LINEARIZABLE, Row};
 use rashomon_harness::internal::judge::cause::Cause;
 use rashomon_harness::internal::results::statistics::{Coverage, FunctionSummary};
@@ -71,6 +72,8 @@ pub struct Page<'a> {
     pub cause: Option<&'a Cause>,
     /// The result for each guarantee that was checked.
     pub guarantees: &'a [Row],
+    /// Every reason why the verdict is not VALID.
+    pub findings: &'a Findings,
     /// What happened during the test: faults, leader changes, memory use and the number of
     /// successful reads.
     pub coverage: &'a Coverage,
@@ -108,6 +111,7 @@ impl<'a> Page<'a> {
             finding: results.finding.as_ref(),
             cause: results.cause.as_ref(),
             guarantees: &results.guarantees,
+            findings: &results.findings,
             coverage: &results.coverage,
             functions: &results.functions,
             stride: plan
@@ -116,6 +120,12 @@ impl<'a> Page<'a> {
                 .max(1),
             run: Some(results),
         }
+    }
+
+    /// Returns the findings that the table of guarantees does not show.
+    fn other_findings(&self) -> impl Iterator<Item = &'a finding::Finding> {
+        let in_table = Findings::of_rows(self.guarantees);
+        self.findings.iter().filter(move |other| in_table.iter().all(|own| own != *other))
     }
 
     /// Returns whether the store claims linearizability. Also returns `true` if linearizability is

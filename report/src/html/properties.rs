@@ -1,6 +1,6 @@
 //! Renders a run's assertions and commands, and what surrounded each failure.
 
-use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
+use rashomon_checker::internal::verdict::finding::FindingKind;
 use rashomon_harness::internal::results::statistics::Coverage;
 use rashomon_harness::internal::run_files::logs;
 use rashomon_harness::internal::text::figures::instant;
@@ -53,8 +53,7 @@ fn shown_failures(properties: &Properties) -> impl Iterator<Item = (&Property, &
 
 /// Returns whether a finding already quotes a failed command.
 fn has_quoted_output(page: &Page<'_>) -> bool {
-    let rows = page.guarantees.iter().filter(|row| row.is_finding());
-    rows.filter_map(Finding::of_row).any(|finding| {
+    page.other_findings().any(|finding| {
         let is_about_command = finding.kind == FindingKind::RunFailed
             || finding.name.as_deref().is_some_and(names_property);
         is_about_command && !finding.details.is_empty()

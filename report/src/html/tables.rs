@@ -8,8 +8,8 @@ use rashomon_checker::internal::verdict::check::self_checked::SELF_CHECKED;
 use rashomon_checker::internal::verdict::counterexample::OperationLine;
 use rashomon_checker::internal::verdict::finding::Finding;
 use rashomon_checker::internal::verdict::guarantees::{LINEARIZABLE, OrderConstraint, Row, Status};
-use rashomon_harness::internal::facts::notes::{Note, NoteKind};
 use rashomon_harness::internal::judge::violation::MAJORITY_STALLED;
+use rashomon_harness::internal::results::note::{Note, NoteKind};
 use rashomon_harness::internal::results::statistics::{Coverage, FunctionSummary};
 use rashomon_harness::internal::run::fault_log::FaultSpan;
 use rashomon_harness::internal::text::figures::{count, instant, many, span};
@@ -74,7 +74,7 @@ pub(super) fn render_statistics(page: &Page<'_>) -> String {
     // The table of faults has the other notes.
     for (label, note) in notes.filter(|(_, note)| !is_about_faults(note)) {
         let label = if label.is_empty() { MEASURED } else { label };
-        facts.push((label.to_owned(), note.text.to_owned()));
+        facts.push((label.to_owned(), note.text.clone()));
     }
     let mut html = String::from("<ul class=\"facts\">");
     for (figure, rest) in facts {
@@ -91,7 +91,7 @@ pub(super) fn render_statistics(page: &Page<'_>) -> String {
 fn recovery_statistic(results: &Results) -> (String, String) {
     match (results.recovery.took_ms, &results.recovery.missing) {
         _ if results
-            .findings()
+            .findings
             .iter()
             .any(|problem| problem.name.as_deref() == Some(MAJORITY_STALLED)) =>
         {
@@ -108,15 +108,15 @@ fn recovery_statistic(results: &Results) -> (String, String) {
 /// Lists the findings that are not about a guarantee, such as a crashed node, with their details.
 /// Those with the names `shown_elsewhere` are left out.
 pub(super) fn render_findings(page: &Page<'_>, shown_elsewhere: &[String]) -> String {
-    let rows = page.guarantees.iter().filter(|row| row.is_finding());
-    let mut findings: Vec<Finding> = rows.filter_map(Finding::of_row).collect();
+    let mut findings: Vec<Finding> = page.other_findings().cloned().collect();
     findings
         .retain(|finding| finding.name.as_ref().is_none_or(|name| !shown_elsewhere.contains(name)));
     if findings.iter().all(|it| it.message == page.why && it.details.is_empty()) {
         return String::new();
     }
     let mut blocks = Vec::new();
-    for Finding { kind, message, details, waived, .. } in findings {
+    for Finding { kind, message, mut details, waived, declaration, .. } in findings {
+        details.extend(declaration);
         let waived = if waived { " (waived)" } else { "" };
         let kind = Text::strong(Text::term(kind.as_str()));
         blocks.push(Block::paragraph(kind + format!("{waived}: {message}")));
@@ -128,7 +128,7 @@ pub(super) fn render_findings(page: &Page<'_>, shown_elsewhere: &[String]) -> St
 /// Renders the result for each guarantee, with counterexamples. Returns an empty string if only one
 /// guarantee was checked, because the verdict already covers it.
 pub(super) fn render_guarantees(page: &Page<'_>) -> String {
-    let rows = || page.guarantees.iter().filter(|row| !row.is_finding());
+    let rows = || page.guarantees.iter();
     if rows().count() < 2 {
         return String::new();
     }
@@ -203,26 +203,25 @@ fn counterexample_list(row: &Row) -> Vec<Block> {
     vec![Block::list(row.operations.iter().map(describe)), cycle]
 }
 
-fn is_about_faults(note: &Note<'_>) -> bool {
-    matches!(note.kind, NoteKind::Environment | NoteKind::Clocks)
+fn is_about_faults(note: &Note) -> bool {
+    matches!(note.kind, NoteKind::Background | NoteKind::Clocks)
 }
 
 /// Renders the table of faults, with their effects and the leaders elected during them.
 pub(super) fn render_fault_table(page: &Page<'_>, operations: &Operations) -> String {
     let coverage = page.coverage;
     // A simulation's history does not show what applied throughout the run.
-    let stored = page.run.is_none().then(|| operations.stored_figures()).flatten();
-    let figures = page.run.map(|run| &run.figures).or(stored.as_ref());
-    let notes: Vec<Note> = figures.into_iter().flatten().map(|line| Note::read(line)).collect();
-    let has_background = notes.iter().any(|note| note.kind == NoteKind::Environment);
+    let stored = page.run.is_none().then(|| operations.stored_notes()).flatten();
+    let notes = page.run.map(|run| &run.notes).or(stored.as_ref());
+    let has_background = notes.into_iter().flatten().any(|note| note.kind == NoteKind::Background);
     let has_faults = coverage.actual_faults().next().is_some();
-    let mut html = match figures {
+    let mut html = match notes {
         _ if has_faults || has_background => String::new(),
         Some(_) => "<p>No faults were injected.</p>".to_owned(),
         None => "<p>The history records no faults.</p>".to_owned(),
     };
-    for note in notes.into_iter().filter(is_about_faults) {
-        let _ = write!(html, "<p>Note: {}.</p>", escape_html(note.text));
+    for note in notes.into_iter().flatten().filter(|note| is_about_faults(note)) {
+        let _ = write!(html, "<p>Note: {}.</p>", escape_html(&note.text));
     }
     if !has_faults {
         return html;

@@ -14,6 +14,7 @@ use rashomon_checker::internal::verdict::counterexample::{
 use rashomon_checker::internal::verdict::guarantees::{LINEARIZABLE, OrderConstraint, Row, Status};
 use rashomon_checker::verdict::Guarantees;
 use rashomon_harness::internal::results::messages::{DeliveryStatus, MessageLine};
+use rashomon_harness::internal::results::note::Note;
 use rashomon_harness::internal::results::statistics::{Coverage, FunctionSummary, Latency};
 use rashomon_harness::internal::run::fault_log::{FaultSpan, LeaderChange};
 use rashomon_harness::internal::run::recovery::Recovery;
@@ -124,6 +125,7 @@ fn sample_results(verdict: VerdictKind, why: &str, operations: &[OperationLine])
                 took_effect,
                 took_effect_ns: took_effect.then_some((from + 2) * NANOS_PER_MS),
                 observed: observed.into(),
+                observation: None,
                 unscheduled: false,
             }
         };
@@ -153,7 +155,7 @@ fn sample_results(verdict: VerdictKind, why: &str, operations: &[OperationLine])
         finding: None,
         cause: None,
         guarantees: Vec::new(),
-        recovery: Recovery { took_ms: Some(412), missing: None },
+        recovery: Recovery { took_ms: Some(412), ..Recovery::default() },
         coverage: Coverage {
             faults: vec![
                 fault(
@@ -184,7 +186,9 @@ fn sample_results(verdict: VerdictKind, why: &str, operations: &[OperationLine])
             successful_reads: 655,
         },
         warnings: Vec::new(),
-        figures: Vec::new(),
+        findings: Default::default(),
+        notes: Vec::new(),
+        in_own_program: false,
         functions: vec![of("read"), of("write")],
         messages: Vec::new(),
         stopped_by: None,
@@ -355,7 +359,8 @@ fn stale_read_run(text: &str) -> (Results, Vec<OperationLine>) {
     results.functions[0].f.push_str(text);
     results.run.set_file_name(format!("20260301T120000Z-raft-register{text}").replace('/', "-"));
     results.model.push_str(text);
-    results.recovery = Recovery { took_ms: None, missing: Some(format!("n3{text} is down")) };
+    results.recovery =
+        Recovery { missing: Some(format!("n3{text} is down")), ..Recovery::default() };
     (results, operations)
 }
 
@@ -448,7 +453,7 @@ fn verdict_and_counterexample_are_shown_without_javascript() {
 #[test]
 fn the_counterexample_comes_directly_after_the_headline() {
     let (mut results, operations) = stale_read_run("");
-    results.add_warning("the machine was busy");
+    results.notes.push(Note::setup("machine", "the machine was busy"));
     let page = render(&results, &operations);
     let position = |text: &str| page.find(text).expect(text);
     assert!(position("op ok culprit\"") < position("<b>Warning:</b>"));

@@ -2,15 +2,20 @@
 
 use std::collections::BTreeMap;
 
-use rashomon_harness::internal::search::campaign::summary::{Counts, Row};
+use rashomon_harness::internal::search::campaign::summary::Row;
 use rashomon_harness::internal::text::figures::count;
 
 use crate::document::Block;
 use crate::document::table::{Column, Table};
 
 /// The meaning of each symbol in the table.
-const LEGEND: [&str; 4] =
-    ["ok: valid", "✗ violation", "? unknown", "! setup error or a bug in rashomon"];
+const LEGEND: [&str; 5] = [
+    "ok: valid",
+    "known: only known issues",
+    "✗ violation",
+    "? unknown",
+    "! setup error or a bug in rashomon",
+];
 /// Number of spaces between columns, which exceeds that between the counts in one cell.
 const COLUMN_GAP: usize = 3;
 
@@ -24,14 +29,14 @@ pub(crate) struct OutcomeGrid {
 #[derive(Clone, Debug)]
 struct GridRow {
     name: String,
-    by_workload: BTreeMap<String, Counts>,
+    by_workload: BTreeMap<String, Row>,
 }
 
 impl OutcomeGrid {
     pub(crate) fn of(cells: &[Row]) -> Self {
         let mut grid = OutcomeGrid::default();
         let has_many_faults = cells.iter().any(|row| row.cell.faults != cells[0].cell.faults);
-        for Row { cell, counts } in cells {
+        for row @ Row { cell, .. } in cells {
             if !grid.workloads.contains(&cell.workload) {
                 grid.workloads.push(cell.workload.clone());
             }
@@ -43,7 +48,7 @@ impl OutcomeGrid {
                 grid.rows.push(GridRow { name, by_workload: BTreeMap::new() });
                 grid.rows.len() - 1
             });
-            grid.rows[index].by_workload.insert(cell.workload.clone(), *counts);
+            grid.rows[index].by_workload.insert(cell.workload.clone(), row.clone());
         }
         grid
     }
@@ -98,9 +103,11 @@ impl OutcomeGrid {
 }
 
 /// Returns the number of runs with each symbol, in the order of [`LEGEND`].
-fn runs_by_symbol(counts: &Counts) -> [(u64, &'static str); 4] {
+fn runs_by_symbol(Row { counts, known, .. }: &Row) -> [(u64, &'static str); 5] {
+    let known = known.map_or(0, u64::from).min(counts.valid);
     [
-        (counts.valid, "ok"),
+        (counts.valid - known, "ok"),
+        (known, "known"),
         (counts.violations, "✗"),
         (counts.unknown, "?"),
         (counts.infrastructure + counts.bugs, "!"),
@@ -108,7 +115,7 @@ fn runs_by_symbol(counts: &Counts) -> [(u64, &'static str); 4] {
 }
 
 /// Formats the outcome counts for one combination of store, workload and faults: `48 ok  2 ✗`.
-fn format_counts(counts: &Counts, separator: &str) -> String {
+fn format_counts(counts: &Row, separator: &str) -> String {
     let parts = runs_by_symbol(counts).into_iter().filter(|(runs, _)| *runs > 0);
     let text = parts.map(|(runs, sign)| format!("{} {sign}", count(runs as usize)));
     let text = text.collect::<Vec<_>>().join(separator);

@@ -91,7 +91,7 @@ pub(super) fn notes(counts: &Counts, tally: &Tally) -> Vec<Note> {
         notes.push(inconclusive_note(format!("{} undecided", many(undecided, "run")), first));
     }
     for warning in &tally.warnings {
-        let text = with_first_seed(warning.runs as usize, warning.seed, &warning.text);
+        let text = with_first_seed(warning.runs as usize, warning.seed, &warning.note.text);
         let entry = Entry::untitled(vec![Fact::text("warning", text)]);
         notes.push(Note { topic: Topic::Warning, entry });
     }

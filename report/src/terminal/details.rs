@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use rashomon_checker::VerdictKind;
 use rashomon_checker::internal::verdict::guarantees::{self, Status};
-use rashomon_harness::internal::facts::notes::{Note, NoteKind};
+use rashomon_harness::internal::results::note::{Note, NoteKind};
 use rashomon_harness::internal::results::statistics::Coverage;
 use rashomon_harness::internal::run::fault_log::MemoryUse;
 use rashomon_harness::internal::text::figures::size;
@@ -30,7 +30,7 @@ pub(super) fn format_details(results: &Results) -> String {
     rows.push(recovery_row(results));
     rows.push(Row::lines("memory", format_memory_use(&results.coverage.memory)));
     rows.extend(results.warnings.iter().map(|warning| Row::text("documented", warning)));
-    rows.extend(labelled_notes(results).map(|(label, note)| Row::text(label, note.text)));
+    rows.extend(labelled_notes(results).map(|(label, note)| Row::text(label, &note.text)));
     if let Some(signal) = &results.stopped_by {
         rows.push(Row::text("stopped", format!("early, by {signal}")));
     }
@@ -107,7 +107,7 @@ fn guarantees_row(results: &Results) -> Row {
     let mut table =
         Table::new([Column::new("").fixed_width(GUARANTEE_WIDTH).gap(1), Column::new("")]);
     let explained = results.explained();
-    let rows = || results.guarantees.iter().filter(|row| !row.is_finding());
+    let rows = || results.guarantees.iter();
     let is_listed = |row: &&guarantees::Row| {
         rows().count() > 1 && (row.given || row.verdict == Status::Violated)
     };
@@ -133,21 +133,22 @@ pub(crate) const MEASURED: &str = "measured";
 /// Maximum number of faults that are listed individually.
 const MAX_FAULTS_LISTED: usize = 20;
 
-/// Returns the label and the note of each of the run's figures, except the warnings. Only the
-/// first figure can have the general label.
-pub(crate) fn labelled_notes(results: &Results) -> impl Iterator<Item = (&'static str, Note<'_>)> {
-    let notes = results.notes().filter(|note| note.kind != NoteKind::Warning);
-    notes.enumerate().map(|(index, note)| {
+/// Returns each of the run's notes with its label, except the warnings. The measurements come first,
+/// and share one label.
+pub(crate) fn labelled_notes(results: &Results) -> impl Iterator<Item = (&'static str, &Note)> {
+    let mut notes: Vec<&Note> = results.notes.iter().filter(|note| !note.is_warning()).collect();
+    notes.sort_by_key(|note| note.kind != NoteKind::Measurement);
+    notes.into_iter().enumerate().map(|(index, note)| {
         let label = match note.kind {
+            NoteKind::Measurement if index == 0 => MEASURED,
+            NoteKind::Measurement => "",
             NoteKind::NodeData => "data",
             NoteKind::Services => "services",
             NoteKind::Settings => "settings",
-            NoteKind::Environment => "background",
+            NoteKind::Background => "background",
             NoteKind::Clocks => "clocks",
-            NoteKind::Caveat => "note",
             NoteKind::Response => "response",
-            _ if index == 0 => MEASURED,
-            _ => "",
+            _ => "note",
         };
         (label, note)
     })
@@ -267,6 +268,7 @@ mod tests {
             took_effect,
             took_effect_ns: None,
             observed: String::new(),
+            observation: None,
             unscheduled: false,
         }
     }

@@ -4,9 +4,8 @@ use rashomon_checker::VerdictKind;
 use rashomon_checker::internal::common::text::{self, one_line, quote};
 use rashomon_checker::internal::verdict::finding::{Finding, FindingKind, Findings};
 use rashomon_checker::internal::verdict::guarantees::{self, LINEARIZABLE, Row, Status};
-use rashomon_harness::internal::facts::findings::is_declaration;
-use rashomon_harness::internal::facts::notes::NoteKind;
 use rashomon_harness::internal::judge::cause::Cause;
+use rashomon_harness::internal::results::note::{NoteKind, Prominence};
 use rashomon_harness::internal::text::figures::{count, instant, many};
 use rashomon_harness::internal::workload::commands::names_property;
 use rashomon_harness::internal::workload::commands::properties::Properties;
@@ -117,7 +116,7 @@ fn line_count(text: &Styled) -> usize {
 
 /// Formats the lines below the diagnosis: other findings, what was tested, and how to reproduce it.
 fn format_footer(results: &Results, look: &Look) -> Styled {
-    let mut text = format_problems(&results.findings(), &results.guarantees, look)
+    let mut text = format_problems(&results.findings, &results.guarantees, look)
         + format_other_violations(results, look);
     for warning in results.warnings.iter().filter(|_| results.verdict == VerdictKind::Violation) {
         text += look.labelled(Ink::Name, "documented", warning);
@@ -134,13 +133,12 @@ fn format_footer(results: &Results, look: &Look) -> Styled {
     }
     for (label, note) in details::labelled_notes(results) {
         let is_detail = match note.kind {
-            NoteKind::Differences | NoteKind::Settings | NoteKind::Clocks => true,
             // Without this line, the summary would only say that the run had no faults.
-            NoteKind::Environment => results.coverage.actual_faults().next().is_some(),
-            _ => false,
+            NoteKind::Background => results.coverage.actual_faults().next().is_some(),
+            kind => kind.prominence() == Prominence::Detail,
         };
         if look.detail == Detail::Normal && !is_detail {
-            text += look.labelled(Ink::Name, label, note.text);
+            text += look.labelled(Ink::Name, label, &note.text);
         }
     }
     text + format_next_steps(results, look)
@@ -175,14 +173,12 @@ pub fn format_problems(findings: &Findings, table: &[Row], look: &Look) -> Style
         }
         quoted.push(finding.details.clone());
         let quote = |line: &String| {
-            // A declaration is pasted into a file or a command, so it has no margin and is not wrapped.
-            if is_declaration(line) {
-                return look.labelled_command("", line);
-            }
             let line = String::from_iter(line.chars().take(MAX_DETAIL_CHARS));
             look.labelled(Ink::Faint, "", &format!("| {line}"))
         };
-        finding.details.iter().map(quote).collect()
+        // A declaration is pasted into a file or a command, so it has no margin and is not wrapped.
+        let declaration = finding.declaration.iter().map(|line| look.labelled_command("", line));
+        finding.details.iter().map(quote).chain(declaration).collect()
     };
     let decisive = findings.decisive();
     let is_violation = findings.verdict() == VerdictKind::Violation;
@@ -235,7 +231,7 @@ pub(crate) fn verdict_colour(verdict: VerdictKind) -> Ink {
 
 /// Returns the text of the verdict line.
 fn verdict_headline(results: &Results) -> String {
-    let decisive = results.findings().decisive().map(|finding| finding.kind);
+    let decisive = results.findings.decisive().map(|finding| finding.kind);
     match (&results.finding, results.first_violated()) {
         _ if decisive.is_some_and(|kind| kind != FindingKind::Guarantee) => results.why.clone(),
         (Some(finding), Some(row)) if row.guarantee == LINEARIZABLE => {

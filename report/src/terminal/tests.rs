@@ -54,7 +54,7 @@ fn check_history(history: &str, store: &str, guarantees: &str) -> Results {
     };
     let events =
         read_bytes(history.as_bytes(), "h.jsonl", Some(Format::Jsonl)).expect("a history").events;
-    let recovery = Recovery { took_ms: Some(412), missing: None };
+    let recovery = Recovery { took_ms: Some(412), ..Recovery::default() };
     let judged =
         judge_events(&plan, &events, recovery, &Scope::simulated(true)).expect("a verdict");
     let mut results = judged.results;
@@ -196,6 +196,7 @@ fn the_stack_of_a_crash_point_before_the_violation_is_shown() {
             took_effect: true,
             took_effect_ns: None,
             observed: observed.into(),
+            observation: None,
             unscheduled: false,
         });
     }

@@ -35,6 +35,7 @@ use rashomon_checker::internal::verdict::guarantees::first_violated;
 use rashomon_checker::verdict::Report;
 use rashomon_checker::{History, Spec, VerdictKind};
 use rashomon_harness::internal::judge::check::{Scope, judge_events};
+use rashomon_harness::internal::results::note::Note;
 use rashomon_harness::internal::run::recovery::Recovery;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::results::Results;
@@ -74,7 +75,7 @@ static EMPTY_RUN: LazyLock<Results> = LazyLock::new(|| {
         operations: None,
         faults: FaultPlan::Given("at 1s heal".parse().unwrap()),
     };
-    let recovery = Recovery { took_ms: Some(1), missing: None };
+    let recovery = Recovery { took_ms: Some(1), ..Recovery::default() };
     judge_events(&plan, &[], recovery, &Scope::simulated(true)).unwrap().results
 });
 
@@ -92,7 +93,7 @@ fn shown_proof<'a>(
     run.verdict = VerdictKind::Violation;
     run.guarantees.clone_from(&report.guarantees);
     run.finding = finding.cloned();
-    run.add_warning(&"a long warning takes lines ".repeat(12));
+    run.notes.push(Note::setup("long", "a long warning takes lines ".repeat(12)));
     // Only `--verbose` shows all of a longer proof.
     for width in [None, Some(80)].into_iter().filter(|_| proof.len() <= 20) {
         let of_check = finding.map_or_else(

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rashomon_checker::consistency::Clocks;
-use rashomon_harness::internal::facts::notes::{CLOCKS_NOTE, ENVIRONMENT_NOTE};
 use rashomon_harness::internal::judge::cause::Statement;
+use rashomon_harness::internal::results::note::{Note, NoteKind};
 use rashomon_harness::internal::search::triage::measures::Measures;
 
 use crate::scenario::Scenario;
@@ -88,13 +88,16 @@ impl CheckedRun {
         let compares_clocks = self.compares_clocks();
         let results = &mut self.judged.results;
         if !kinds.is_empty() {
-            results.figures.push(format!("{ENVIRONMENT_NOTE} {}", kinds.join(", ")));
+            let text =
+                format!("these faults applied throughout the simulation: {}", kinds.join(", "));
+            results.notes.push(Note::new(NoteKind::Background, text));
         }
         let Some(largest) = offsets.iter().max() else { return };
         let describe =
             |(number, offset): (u16, &Duration)| format!("n{number} {:.1} s", offset.as_secs_f64());
         let all: Vec<String> = (1..).zip(&offsets).map(describe).collect();
-        results.figures.push(format!("{CLOCKS_NOTE} {}", all.join(", ")));
+        let text = format!("the seed set the clocks ahead by these offsets: {}", all.join(", "));
+        results.notes.push(Note::new(NoteKind::Clocks, text));
         if let Some(cause) = results.cause.as_mut().filter(|_| compares_clocks) {
             let text = format!("The clocks started up to {:.0} s apart.", largest.as_secs_f64());
             cause.because.push(Statement { text, nodes: Vec::new() });

@@ -24,6 +24,7 @@ use rashomon_harness::internal::run::probe::log::ProbeLog;
 use rashomon_harness::internal::run::recovery::Recovery;
 use rashomon_harness::internal::search::triage::simulation::Breach;
 use rashomon_harness::internal::system::cluster_state::Membership;
+use rashomon_harness::internal::system::obstacle::Obstacle;
 use rashomon_harness::operation::{Answer, Operation};
 use rashomon_harness::system::{Applied, Ended, Leader, Profile, Unsettled};
 use rashomon_nemesis::{Action, Node, Shutdown};
@@ -195,7 +196,7 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
             sightings.push(("requests refused as busy", self.busy_rejections));
         }
         Recorded {
-            recovery: self.recovery.unwrap_or(Recovery { took_ms: None, missing: None }),
+            recovery: self.recovery.unwrap_or_default(),
             breach: self.violation,
             traffic: self.world.traffic(),
             fault_stats: self.world.stats,
@@ -539,6 +540,7 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
                 fault: *fault,
                 took_effect: count > 0,
                 observed: format!("{count} {description}"),
+                discarded_nothing: false,
             }
         };
         let ended = ends.iter().map(ended).collect();
@@ -714,7 +716,12 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
             Some(SnapshotOutcome::Inconsistent) => Err("a node crashed during the snapshot".into()),
             Some(SnapshotOutcome::TimedOut) | None => Err("no snapshot is complete in time".into()),
         };
-        convergence_result.map_err(|why| Unsettled { why, state: progress_hash(&self.statuses()) })
+        let kind = Obstacle::Disagreement;
+        convergence_result.map_err(|why| Unsettled {
+            kind,
+            why,
+            state: progress_hash(&self.statuses()),
+        })
     }
 
     /// Invokes an operation on a client.

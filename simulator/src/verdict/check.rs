@@ -3,11 +3,11 @@
 use rashomon_checker::VerdictKind;
 use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 use rashomon_checker::internal::verdict::outcomes::Outcomes;
-use rashomon_harness::internal::facts::notes::SETTINGS_NOTE;
 use rashomon_harness::internal::judge::cause::Cause;
 use rashomon_harness::internal::judge::check::{Scope, judge_events};
 use rashomon_harness::internal::live_run::own_program::own_program_command;
 use rashomon_harness::internal::plan::streams::{Stream, stream};
+use rashomon_harness::internal::results::note::{Note, NoteKind};
 use rashomon_harness::internal::workload::script::Script;
 use rashomon_harness::plan::Plan;
 
@@ -96,8 +96,10 @@ pub(crate) fn check_recorded(
     let results = &mut run.judged.results;
     if !system.is_selectable() {
         results.reproduce = own_program_command();
+        results.in_own_program = true;
     } else if let chosen @ [_, ..] = &*chosen_settings(&run.scenario).unwrap_or_default() {
-        results.figures.push(format!("{SETTINGS_NOTE} {}", chosen.join(", ")));
+        let text = format!("the seed chose these internal options: {}", chosen.join(", "));
+        results.notes.push(Note::new(NoteKind::Settings, text));
     }
     Ok(run)
 }

@@ -109,7 +109,7 @@ impl CheckedRun {
         use FindingKind::{Invariant, NoEffectiveFault, NoReads, NoWrites, NotRecovered};
         let events = &self.recorded.events;
         let time = events.last().and_then(|event| event.time).unwrap_or(0);
-        let findings = self.judged.results.findings().into_iter().filter(|it| {
+        let findings = self.judged.results.findings.clone().into_iter().filter(|it| {
             !it.waived
                 && matches!(
                     it.kind,

@@ -1,6 +1,5 @@
 //! Records the crashes that no step of the schedule asked for.
 
-use rashomon_harness::internal::facts::faults::DISCARDED_NOTHING;
 use rashomon_harness::internal::run::fault_log::{self, BACKGROUND_IDS, CRASH};
 use rashomon_harness::internal::text::figures::many;
 use rashomon_stores::replica::{NodeId, Replica};
@@ -46,7 +45,9 @@ impl<R: Replica, W> World<R, W> {
     pub(super) fn end_crash(&mut self, id: NodeId) {
         let Some(crash) = self.nodes[node_index(id)].crash.take() else { return };
         let observed = match crash.lost_batches {
-            0 if crash.cause == CrashCause::PowerLoss => DISCARDED_NOTHING.to_owned(),
+            0 if crash.cause == CrashCause::PowerLoss => {
+                "the power loss discarded no data".to_owned()
+            }
             0 => "the node lost no data".to_owned(),
             lost => format!("{} lost", many(lost as usize, "unsynced write")),
         };

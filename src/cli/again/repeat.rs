@@ -73,7 +73,7 @@ pub(super) fn repeat_until_violation(
 
 /// Returns whether `run` has results without even a waived finding, such as a known issue.
 fn has_no_findings(run: &Path) -> bool {
-    Results::read(&RunDir::open(run)).ok().flatten().is_some_and(|it| it.findings().is_empty())
+    Results::read(&RunDir::open(run)).ok().flatten().is_some_and(|it| it.findings.is_empty())
 }
 
 fn directories(parent: &Path) -> BTreeSet<PathBuf> {

@@ -48,7 +48,8 @@ impl Progress {
         status!("{runs}{part}, {seeds}, in {}", directory.display());
         let bar = progress_bar(planned, "{msg}\n{elapsed:>4} {wide_bar} {pos}/{len}, {eta}");
         bar.enable_steady_tick(Duration::from_millis(500));
-        let row = |part: &Part| Row { cell: part.cell.clone(), counts: Counts::default() };
+        let row =
+            |part: &Part| Row { cell: part.cell.clone(), counts: Counts::default(), known: None };
         let cells = plan.parts.iter().map(row).collect();
         let state = ProgressState {
             cells,

@@ -6,11 +6,13 @@ use rashomon_checker::internal::common::text::one_line;
 use rashomon_checker::internal::history::read::LoadError;
 use rashomon_checker::internal::model::ModelError;
 use rashomon_checker::internal::verdict::error::EvaluationError;
+use rashomon_checker::internal::verdict::finding::Finding;
 use rashomon_checker::internal::verdict::finding::FindingKind;
 use rashomon_checker::verdict::{self, Report};
 use rashomon_checker::{Spec, VerdictKind};
 use rashomon_harness::internal::judge::cause::{Case, Cause};
 use rashomon_harness::internal::judge::coverage::coverage;
+use rashomon_harness::internal::migrate;
 use rashomon_harness::internal::plan::file::{Claims, PlanFileError};
 use rashomon_harness::internal::workload::custom::Custom;
 use rashomon_harness::results::Results;
@@ -121,31 +123,33 @@ impl<'a> HistoryCheck<'a> {
             None => self.spec.check_reader(io::stdin(), &self.source.name()),
         };
         let mut report = report.map_err(|error| self.explain_wrong_file_type(error))?;
-        if report.verdict() == VerdictKind::Valid {
-            report.warnings.extend(self.violation_missing_from_history());
+        if report.verdict() == VerdictKind::Valid
+            && let Some(finding) = self.violation_missing_from_history()
+        {
+            report.add(finding);
         }
         Ok(self.attach_likely_cause(report))
     }
 
-    /// Returns a warning if the run's results record a violation that its history does not. A
-    /// stored history may lack invariant violations and failed recoveries.
-    fn violation_missing_from_history(&self) -> Option<String> {
+    /// Returns the violation that the run's results record, but its history does not. A stored
+    /// history may lack invariant violations and failed recoveries.
+    fn violation_missing_from_history(&self) -> Option<Finding> {
         let path = self.source.path().filter(|_| !self.system.is_empty())?;
         let results = Results::read(&RunDir::open(path.parent()?)).ok()??;
+        let finding = results.findings.decisive()?;
         // A violated guarantee is not missing: the user may have asked for other guarantees.
-        let is_unrecorded = results.verdict == VerdictKind::Violation
-            && results.findings().decisive()?.kind != FindingKind::Guarantee;
-        is_unrecorded.then(|| {
-            format!(
-                "the run's results.json records a violation that the history does not show: {}",
-                results.why
-            )
-        })
+        let is_unrecorded =
+            results.verdict == VerdictKind::Violation && finding.kind != FindingKind::Guarantee;
+        is_unrecorded.then(|| finding.clone())
     }
 
     /// Prints the warnings in `report`, and returns it with the likely cause of its violation, if
     /// it has one.
-    pub(super) fn attach_likely_cause(&self, report: Report) -> CheckedHistory {
+    pub(super) fn attach_likely_cause(&self, mut report: Report) -> CheckedHistory {
+        let history_of_run = self.source.path().filter(|_| !self.system.is_empty());
+        if let Some(finding) = history_of_run.and_then(migrate::plan::unfinished_run) {
+            report.add(finding);
+        }
         for warning in &report.warnings {
             print_stderr!("warning: {}: {}", one_line(&report.file), one_line(warning));
         }

@@ -130,8 +130,6 @@ fn render_report(
     warnings: &[&str],
 ) -> String {
     let history = &checked.history;
-    let mut rows = checked.guarantees.clone();
-    checked.findings().attach_to(&mut rows);
     let mut coverage = coverage(history);
     coverage.forget_transfers(history, Duration::MAX);
     let functions = functions(history);
@@ -151,7 +149,8 @@ fn render_report(
         model: &checked.model,
         finding: checked.counterexample.as_ref(),
         cause: cause.as_ref(),
-        guarantees: &rows,
+        guarantees: &checked.guarantees,
+        findings: checked.findings(),
         coverage: &coverage,
         functions: &functions,
         stride: stride(outcomes),

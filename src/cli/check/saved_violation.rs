@@ -7,6 +7,7 @@ use rashomon_checker::internal::common::text::one_line;
 use rashomon_checker::internal::history::read::{ReadOptions, load_file};
 use rashomon_checker::internal::recorder::saved_violation::SavedViolation;
 use rashomon_checker::internal::verdict::counterexample::Counterexample;
+use rashomon_checker::internal::verdict::finding::Findings;
 use rashomon_harness::internal::judge::coverage::{coverage, functions};
 use rashomon_report::internal::document::look::Ink;
 use rashomon_report::internal::html::timeline::operations::Operations;
@@ -43,6 +44,7 @@ pub(super) fn report(path: &Path) -> Option<String> {
         finding: Some(&counterexample),
         cause: None,
         guarantees: &[],
+        findings: &Findings::default(),
         coverage: &coverage(&history),
         functions: &functions(&history),
         stride: stride(outcomes),

@@ -18,7 +18,7 @@ pub(crate) struct CommandOptions {
     #[arg(long, value_name = "DIR", conflicts_with_all = ["workload", "command"], help_heading = "Your own tests")]
     commands: Option<PathBuf>,
     /// Model for the operations that the commands write to $RASHOMON_HISTORY. See `rashomon list
-    /// models`
+    /// models`. Default: detected from the operations
     #[arg(long, value_name = "MODEL", help_heading = "Your own tests")]
     model: Option<String>,
     /// Failure of a test that only means that the store was unavailable: a regular expression for its

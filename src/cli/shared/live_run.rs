@@ -8,10 +8,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use clap::Args;
-use rashomon_harness::internal::facts::findings::OUTPUT_HEADING;
-use rashomon_harness::internal::facts::notes::Warning;
 use rashomon_harness::internal::live_run::live::Tally;
 use rashomon_harness::internal::plan::store_name::as_given;
+use rashomon_harness::internal::results::note::{Note, NoteKind};
 use rashomon_harness::internal::search::triage::record::Ending;
 use rashomon_harness::judge::Judged;
 use rashomon_harness::plan::Plan;
@@ -101,7 +100,10 @@ pub(crate) fn report_run(
 ) -> Exit {
     let checked = output.known.check(&judged.results, directory);
     if checked.notes().next().is_some() {
-        checked.notes().for_each(|note| judged.results.add_warning(&note));
+        judged
+            .results
+            .notes
+            .extend(checked.notes().map(|text| Note::new(NoteKind::Uncounted, text)));
         if let Some(message) = checked.first_new_failure() {
             judged.results.lead_with(message);
         }
@@ -129,14 +131,15 @@ pub(crate) fn report_run(
 /// warning is printed once per store. A hunt varies the store's settings, and gives each run more
 /// faults than it has time for, so only its summary says what was tested.
 pub(crate) fn print_new_warnings(results: &Results, is_hunt: bool) {
-    static PRINTED: Mutex<BTreeSet<(String, String)>> = Mutex::new(BTreeSet::new());
+    static PRINTED: Mutex<BTreeSet<(String, NoteKind, Option<String>)>> =
+        Mutex::new(BTreeSet::new());
     let (store, seed) = (as_given(&results.plan.store), results.plan.seed);
     let without_settings = store.split(':').next().unwrap_or(store);
     let is_walk = is_hunt && !results.coverage.faults.is_empty();
-    let warnings = results.verdict_warnings().map(Warning::read);
-    for warning in warnings.filter(|warning| !is_walk || !warning.is_about_coverage()) {
+    let warnings = results.notes.iter().filter(|note| note.is_warning());
+    for warning in warnings.filter(|warning| !is_walk || !warning.kind.is_about_coverage()) {
         let owner = if is_hunt { without_settings } else { store };
-        let key = (owner.to_owned(), warning.topic().to_owned());
+        let key = (owner.to_owned(), warning.kind, warning.name.clone());
         if PRINTED.lock().unwrap_or_else(PoisonError::into_inner).insert(key) {
             print_stderr!("warning: {store}, seed {seed}: {}", warning.text);
         }
@@ -186,7 +189,7 @@ pub(crate) async fn run_and_save(
         let message = failure.to_string();
         // The summary quotes the output of a failed command.
         let is_quoted = plan.workload.commands().is_some() && !is_quiet();
-        match message.split_once(&format!("\n{OUTPUT_HEADING}")).filter(|_| is_quoted) {
+        match message.split_once('\n').filter(|_| is_quoted) {
             Some((sentence, _)) => print_stderr!("error: {sentence}"),
             None => print_error(failure, None),
         }

@@ -6,6 +6,7 @@
 //! outer process writes one byte per signal, because its direct children (`unshare` and a shell) do
 //! not forward signals.
 
+use rashomon_report::internal::document::look::Detail;
 use std::error::Error;
 use std::io::{Read, Write};
 use std::os::fd::OwnedFd;
@@ -26,7 +27,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use super::signals::first_hangup;
 use super::system::{INSIDE_SANDBOX_VARIABLE, is_inside_sandbox};
-use crate::cli::{print_error, write_stderr};
+use crate::cli::{print_error, verbosity, write_stderr};
 use crate::doctor::network_probes::describe_protection;
 use crate::doctor::user_namespaces::check_namespaces;
 use crate::exit::Exit;
@@ -90,12 +91,14 @@ fn create(
     prepare(stores, &[])?;
     let (command, guard) = sandbox_without_namespaces(&program)
         .map_err(|error| format!("nodes cannot run without namespaces here: {error}\n{remedy}"))?;
-    write_stderr(format!(
-        "note: {reason}, so the nodes run on loopback addresses, where other users \
-         of this machine can reach them. Client programs and commands can reach your own services. \
-         {}. See `rashomon doctor`.\n",
-        describe_protection(Protection::of_machine())
-    ));
+    if verbosity() == Detail::Verbose {
+        write_stderr(format!(
+            "note: {reason}, so the nodes run on loopback addresses, where other users \
+             of this machine can reach them. Client programs and commands can reach your own services. \
+             {}. See `rashomon doctor`.\n",
+            describe_protection(Protection::of_machine())
+        ));
+    }
     Ok((command, Some(guard)))
 }
 

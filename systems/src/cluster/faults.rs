@@ -231,7 +231,7 @@ impl<W: Network> FaultTracker<W> {
             }
             _ => (!effect.ended.is_empty(), effect.to_string()),
         };
-        Some(Ended { fault, took_effect, observed })
+        Some(Ended { fault, took_effect, observed, discarded_nothing: false })
     }
 
     /// Stops all nodes at the end of a run, and returns a finding for each that crashes instead.

@@ -42,10 +42,12 @@ use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 use rashomon_checker::verdict::Guarantees;
 use rashomon_harness::internal::plan::capabilities::Hosting;
 use rashomon_harness::internal::plan::models::ConsistencyModel;
+use rashomon_harness::internal::results::note::Note;
 use rashomon_harness::internal::results::remarks::Remarks;
 use rashomon_harness::internal::run::final_readers::FINAL_READERS;
 use rashomon_harness::internal::run_files::inputs::Inputs;
 use rashomon_harness::internal::system::cluster_state::Ending;
+use rashomon_harness::internal::system::obstacle::Obstacle;
 use rashomon_harness::internal::workload::Generator;
 use rashomon_harness::internal::workload::key_pool::KeyOptions;
 use rashomon_harness::internal::workload::maelstrom::generator as maelstrom_generator;
@@ -447,7 +449,8 @@ impl MaelstromCluster {
             ));
         }
         figures.extend(self.router.overload_warning());
-        figures.extend(self.incidents.warnings());
+        let mut notes: Vec<Note> = figures.into_iter().map(Note::measurement).collect();
+        notes.extend(self.incidents.warnings());
         let mut findings = Vec::new();
         if self.has_link_faults && self.router.has_no_peer_traffic() {
             let message = "the nodes never sent each other a message, so they need no links";
@@ -455,7 +458,7 @@ impl MaelstromCluster {
             finding.waived = true;
             findings.push(finding);
         }
-        Remarks { figures, findings, ..Remarks::default() }
+        Remarks { notes, findings, ..Remarks::default() }
     }
 }
 
@@ -572,7 +575,7 @@ impl Cluster for MaelstromCluster {
             let Some(why) = self.find_missing_message(nodes).await else { return Ok(()) };
             let mut state = DefaultHasher::new();
             why.hash(&mut state);
-            Err(Unsettled { why, state: state.finish() })
+            Err(Unsettled { kind: Obstacle::Disagreement, why, state: state.finish() })
         })
     }
 

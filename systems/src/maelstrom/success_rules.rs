@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use rashomon_harness::internal::facts::is_mismatch;
+use rashomon_harness::internal::operation::mismatch::is_mismatch;
 use rashomon_harness::operation::{Operation, Outcome};
 
 use super::nodes::process_faults::Unavailable;

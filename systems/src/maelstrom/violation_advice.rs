@@ -39,7 +39,7 @@ pub(super) fn annotate(protocol: Protocol, judged: &mut Judged) {
 }
 
 fn advice(protocol: Protocol, Judged { results, history }: &Judged) -> Option<Advice> {
-    let row = match results.findings().decisive()?.kind {
+    let row = match results.findings.decisive()?.kind {
         FindingKind::NotRecovered => {
             let fix = "make every node serve reads, with all its data, once the network is healed";
             return Some(("that every node completes its final reads".into(), fix));

@@ -28,6 +28,7 @@ use rashomon_checker::internal::verdict::finding::FindingKind;
 use rashomon_harness::internal::client::status::NotServing;
 use rashomon_harness::internal::client::{DatabaseApi, Endpoint, Endpoints};
 use rashomon_harness::internal::plan::capabilities::{Hosting, MissingOperation};
+use rashomon_harness::internal::results::note::Note;
 use rashomon_harness::internal::results::remarks::Remarks;
 use rashomon_harness::internal::run_files::inputs::saving::files_below;
 use rashomon_harness::internal::run_files::inputs::{self, Inputs};
@@ -257,6 +258,7 @@ impl System for StoreFileDefinition {
 
     fn properties(&self) -> Properties {
         let mut properties = Properties::default().surviving_minority(self.file.survives_minority);
+        properties.assumes_contact = self.file.assume_contact;
         properties.has_unstated_clocks = !self.file.states_clocks;
         properties.shares_localhost = self.file.port.of_each().is_some();
         properties
@@ -365,8 +367,11 @@ impl System for StoreFileDefinition {
     }
 
     fn setup_notes(&self) -> Vec<String> {
-        let mut notes =
-            self.file.project.as_ref().map(|project| project.notes.clone()).unwrap_or_default();
+        let mut notes = Vec::new();
+        if let Some(project) = &self.file.project {
+            notes.push(project.roles.clone());
+            notes.extend(project.notes.clone());
+        }
         if !self.file.starts_nodes() && self.file.has_operations() {
             notes.push(format!("the keys of these runs start with {}", OwnKeys::common_prefix()));
         }
@@ -436,6 +441,11 @@ impl System for StoreFileDefinition {
             .files
             .extend((!self.is_implied).then(|| split_path_and_settings(&self.name).0.into()));
         inputs.needs_working_directory = self.is_implied;
+        // Placeholders have values only in a run.
+        let version = self.file.version.as_ref().map(|command| command.text());
+        inputs.version_command = version
+            .filter(|command| !format::template::has_placeholder(command))
+            .map(|command| (command, self.directory.to_path_buf()));
         // Runs record these texts and paths, so they must not hold the values of variables.
         inputs.commands.extend(self.file.command_texts().iter().map(|it| redact(it)));
         if self.file.command_setup.is_embedded {
@@ -554,9 +564,11 @@ impl System for StoreFileDefinition {
                         smoke_test::read_at_every_node(&store, plan).await.map_err(explain)?,
                     );
                     // The remarks do not affect the verdict, so a full disk may lose them.
-                    let _ = warnings
-                        .into_iter()
-                        .try_for_each(|warning| Remarks::of_warnings([warning]).add_to(directory));
+                    if !warnings.is_empty() {
+                        let notes =
+                            warnings.into_iter().map(|text| Note::setup("smoke-test", text));
+                        let _ = Remarks::of_notes(notes).add_to(directory);
+                    }
                     if plan.workload.functions.contains(&"cas") && !self.declares_cas() {
                         *self.found_missing.lock().unwrap_or_else(PoisonError::into_inner) =
                             missing;
@@ -622,7 +634,6 @@ impl StoreFileDefinition {
         if self.file.confines()
             && !rashomon_nemesis::internal::inject::hosts::loopback::sandbox::has_namespaces()
             && std::error::Error::source(&error).is_none()
-            && !error.to_string().contains("confine = false")
             && let Some(cause) = nodes::private_view::describe_large_entries(&self.directory)
         {
             return SystemError::Missing(format!("{}\n{cause}", error.to_string().trim_end()));
@@ -709,8 +720,8 @@ impl StoreFileDefinition {
         }
         store.run_setup_and_start_clients(&endpoints).await?;
         if let Some(keys) = store.keys.as_ref().filter(|_| plan.workload.commands().is_none()) {
-            let figures = vec![format!("the run's keys start with {}", keys.prefix)];
-            let saved = Remarks { figures, ..Remarks::default() }.add_to(directory);
+            let note = Note::measurement(format!("the run's keys start with {}", keys.prefix));
+            let saved = Remarks::of_notes([note]).add_to(directory);
             saved.map_err(|source| SystemError::Io {
                 what: "cannot record the keys' prefix".into(),
                 source,

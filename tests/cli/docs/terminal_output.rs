@@ -128,6 +128,11 @@ fn run_tested_commands(dir: &TestDir, name: &str, count_min: usize) -> Option<St
             return None;
         }
         assert_eq!(run.code(), Some(expected), "{name}: {line}\n{}", run.full_output());
+        // A built-in store may miss its failover in the shortened run.
+        if expected == 0 && line.contains(".toml") {
+            let is_remark = |line: &str| line.starts_with("warning") || line.starts_with("note");
+            assert!(!run.full_output().lines().any(is_remark), "{line}\n{}", run.full_output());
+        }
     }
     Some(transcripts.join("\n"))
 }

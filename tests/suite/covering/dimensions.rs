@@ -178,8 +178,7 @@ pub(super) fn obstacles() -> Vec<Obstacle> {
         (format!("driver=clients workload={stateful}"), Refuse, "workload"),
         ("driver=!clients roam=yes".into(), Refuse, "--roam"),
         ("driver=!clients command=compare".into(), Refuse, "--commands|--model|--unavailable"),
-        // Such a suite may pass only on external nodes, whose network Rashomon does not own.
-        ("driver=command habit=wrong-address".into(), Admit, "cannot be observed"),
+        ("driver=command habit=wrong-address".into(), Admit, "no command was seen to connect"),
         ("command=hunt roam=yes".into(), Refuse, "--roam"),
         (format!("command=hunt fault={}", scheduled.join("|")), Refuse, "--schedule"),
         ("command=compare fault=random-membership".into(), Refuse, "member"),

@@ -1,8 +1,9 @@
 //! Tests that a VALID verdict needs contact between commands and nodes, also after recovery, and that
 //! commands reach a Compose file's published ports.
 
-use std::fs;
+use std::net::TcpListener;
 use std::process::Command;
+use std::{fs, thread};
 
 use super::compose::{run, with_image};
 use crate::support::{CommandOutput, Need, TestDir};
@@ -134,10 +135,37 @@ fn valid_needs_an_exchange_with_a_faulted_node_after_recovery() {
 }
 
 #[test]
-fn a_verdict_says_if_contact_cannot_be_observed() {
-    let words = "test --store raft --nodes 1 --nemesis none --time-limit 1s --rate 5 -- true";
-    let output = TestDir::new().rashomon(&Vec::from_iter(words.split(' ')));
-    assert_outcome(&output, 0, "contact between commands and nodes cannot be observed");
+fn where_packets_are_not_counted_valid_needs_another_sign_of_contact() {
+    let assertion = r#"{"assert_type":"always","message":"m","condition":true}"#;
+    let asserting = format!("echo '{assertion}' >>$ANTITHESIS_SDK_LOCAL_OUTPUT");
+    let rows = [
+        ("true", 3),
+        ("bash -c ': </dev/tcp/127.0.0.1/1; true'", 3),
+        (
+            "bash -c ': </dev/tcp/${RASHOMON_NODES/://}'",
+            if cfg!(target_os = "linux") { 0 } else { 3 },
+        ),
+        (&asserting, 0),
+    ];
+    let check = |(command, code): (&str, i32)| {
+        let words = "test --store raft --nodes 1 --nemesis none --time-limit 1s --rate 2 --";
+        let words: Vec<&str> = words.split(' ').chain([command]).collect();
+        let text = if code == 0 { "VALID" } else { "no command was seen to connect" };
+        assert_outcome(&TestDir::new().rashomon(&words), code, text);
+    };
+    thread::scope(|scope| rows.map(|row| _ = scope.spawn(move || check(row))));
+}
+
+#[test]
+fn a_store_file_can_state_that_its_commands_use_the_running_nodes() {
+    let node = TcpListener::bind("127.0.0.1:0").unwrap();
+    for (statement, code) in [("", 3), ("assume_contact = true", 0)] {
+        let dir = TestDir::new();
+        dir.write("store.toml", format!("nodes = ['{}']\n{statement}", node.local_addr().unwrap()));
+        let words = "test --store store.toml --time-limit 1s --rate 2 -- true";
+        let text = if code == 0 { "VALID" } else { "add `assume_contact = true`" };
+        assert_outcome(&dir.rashomon(&Vec::from_iter(words.split(' '))), code, text);
+    }
 }
 
 /// Answers with its argument on TCP and UDP port 7000. The image has no Python.

@@ -218,7 +218,7 @@ async fn a_task_that_never_yields_keeps_a_pause_from_counting_but_not_from_retur
     assert!(pause_n1(&mut *cluster).await.took_effect);
     // The history and the report show only what is known when the fault ends.
     let healed = cluster.apply(&Action::Cure(Part::Process), None, &[1]).await.expect("a heal");
-    assert_eq!(healed.ended, [Ended { fault: 1, took_effect: false, observed: applied.observed }]);
+    assert_eq!(healed.ended, [Ended { fault: 1, observed: applied.observed, ..Ended::default() }]);
     cluster.stop().await;
 }
 

@@ -629,7 +629,7 @@ async fn a_plan_fits_the_functions_of_the_store() -> Result<(), StartError> {
     let directory = RunDir::create(dir.path(), "run", SystemTime::now())?;
     let results = Runner::new(&system, &plan).run(&directory).await?.judged.results;
     assert_eq!(results.verdict, VerdictKind::Valid, "{}", results.why);
-    assert!(results.verdict_warnings().any(|text| text.contains("compare-and-set is not tested")));
+    assert!(results.notes.iter().any(|note| note.text.contains("compare-and-set is not tested")));
     Ok(())
 }
 

@@ -47,7 +47,7 @@ fn data_left_by_the_smoke_test_causes_no_false_violation() {
         let results = Results::read(&RunDir::open(dir.latest_run())).unwrap().expect(&case);
         // On a busy machine, only the final reads may succeed. They still see all the data.
         assert_eq!(run.code(), Some(if results.untested { 3 } else { 0 }), "{case}");
-        let claimed = || results.checked_guarantees().filter(|row| row.given);
+        let claimed = || results.guarantees.iter().filter(|row| row.given);
         assert!(claimed().all(|row| row.verdict == Status::Held), "{case}");
         assert!(claimed().any(|row| row.tested > Some(0)), "{case}");
     }

@@ -104,7 +104,7 @@ fn a_command_that_cannot_pass_without_faults_is_no_violation_and_leaves_no_proce
 #[test]
 fn valid_needs_a_command_that_passes_after_the_fault() {
     let dir = TestDir::new();
-    write_script(&dir, "t/first_setup", "true");
+    write_script(&dir, "t/first_setup", HOLDS);
     let line = format!("test --store raft --nodes 1 {KILL} --commands t");
     expect(&dir, &line, 3, &["the faults were not tested"]);
     write_script(&dir, "t/finally_check", "true");
@@ -139,7 +139,7 @@ fn text_from_a_command_stays_text() {
 #[ignore = "slow tier"]
 fn a_quiet_period_heals_the_faults_and_injects_no_more() {
     let dir = TestDir::new();
-    write_script(&dir, "t/singleton_driver_ask", "$ANTITHESIS_STOP_FAULTS 100");
+    write_script(&dir, "t/singleton_driver_ask", &format!("{HOLDS}; $ANTITHESIS_STOP_FAULTS 100"));
     let schedule = "--schedule 'at 0s kill n1; at 2500ms kill n2'";
     let line = format!("test --store raft --nodes 3 --time-limit 3s {schedule} --commands t");
     let progress = expect(&dir, &line, 0, &[]).stderr;
@@ -153,8 +153,8 @@ fn a_quiet_period_heals_the_faults_and_injects_no_more() {
 }
 
 #[test]
-fn the_operations_of_commands_are_checked_against_the_model() {
-    for (read, code, text) in [("$N", 0, "linearizable"), ("1", 1, "read")] {
+fn the_operations_of_commands_are_checked_against_a_named_or_detected_model() {
+    let check = |(model, read, code, text): (&str, &str, i32, &str)| {
         let dir = TestDir::new();
         let events = [("invoke", "write", "$N"), ("ok", "write", "$N")];
         let events = [events, [("invoke", "read", "null"), ("ok", "read", read)]].concat();
@@ -165,10 +165,17 @@ fn the_operations_of_commands_are_checked_against_the_model() {
         let script =
             format!("N=$RASHOMON_COMMAND_NUMBER; cat >$RASHOMON_HISTORY <<END\n{lines}END");
         write_script(&dir, "test.sh", &script);
-        let line = format!("test --store raft --nodes 1 {KILL} --model register -- ./test.sh");
+        let line = format!("test --store raft --nodes 1 {KILL} {model} -- ./test.sh");
         expect(&dir, &line, code, &[text]);
         expect(&dir, "check runs/latest/history.jsonl", code, &[]);
-    }
+    };
+    let rows = [
+        ("--model register", "$N", 0, "linearizable"),
+        ("--model register", "1", 1, "read"),
+        ("", "$N", 0, "linearizable"),
+        ("", "1", 1, "read"),
+    ];
+    thread::scope(|scope| rows.map(|row| _ = scope.spawn(move || check(row))));
 }
 
 #[test]

@@ -86,6 +86,7 @@ at 1s cut leader | rest
         took_effect: true,
         took_effect_ns: Some(1_010_000_000),
         observed: "stopped 44 messages".into(),
+        observation: None,
         unscheduled: false,
     };
     let leader = LeaderChange { time_ns: 1_400_000_000, node: "n2".into(), term: 2 };
@@ -104,7 +105,7 @@ at 1s cut leader | rest
             look_for: Vec::new(),
         }),
         guarantees: Vec::new(),
-        recovery: Recovery { took_ms: Some(120), missing: None },
+        recovery: Recovery { took_ms: Some(120), ..Recovery::default() },
         coverage: Coverage {
             faults: vec![fault],
             leaders: vec![leader],
@@ -113,7 +114,9 @@ at 1s cut leader | rest
             successful_reads: 1,
         },
         warnings: Vec::new(),
-        figures: Vec::new(),
+        findings: Default::default(),
+        notes: Vec::new(),
+        in_own_program: false,
         functions: Vec::new(),
         messages: Vec::new(),
         stopped_by: None,

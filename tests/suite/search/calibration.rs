@@ -198,7 +198,7 @@ impl Driver {
                     (Action::Heal, Some((_, end))) => *end = end.min(seconds),
                     _ => {}
                 }
-                let ended = |fault| Ended { fault, took_effect: true, observed: String::new() };
+                let ended = |fault| Ended { fault, took_effect: true, ..Ended::default() };
                 let ended = ends.into_iter().map(ended).collect();
                 Input::Applied(Applied { took_effect: true, ended, ..Applied::default() })
             }

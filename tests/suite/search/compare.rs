@@ -224,7 +224,7 @@ fn the_warning_of_a_run_is_shown_beside_the_figures_that_it_affects() {
     let path = dir.latest_run().join("raft/results.json");
     let mut results: Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
     let warning = "the machine was busy, which distorts latency and availability: <i>";
-    results["figures"] = serde_json::json!([format!("warning: {warning}")]);
+    results["notes"] = serde_json::json!([{ "kind": "busy-machine", "text": warning }]);
     fs::write(path, results.to_string()).unwrap();
 
     let table = dir.rashomon(&["report", "runs/latest"]);

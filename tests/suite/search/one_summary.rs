@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use rashomon_harness::internal::facts::notes::CAVEAT_PREFIX;
+use rashomon_harness::internal::results::note::{Note, NoteKind};
 use rashomon_harness::internal::search::triage::evidence::Evidence;
 use rashomon_harness::results::Results;
 use serde_json::Value;
@@ -150,10 +150,12 @@ fn the_notes_of_a_run_reach_the_summary() {
     rashomon(&dir, "campaign --sim --time-limit 2s --seed 1 --out c");
     let run = rashomon(&dir, "test --sim --time-limit 2s --seed 1 --json");
     let mut results = Results::from_json(run.stdout.as_bytes()).unwrap();
-    results.figures.push(format!("{CAVEAT_PREFIX}durability was not checked"));
+    results.notes.push(Note::new(NoteKind::UntestedDurability, "durability was not checked"));
+    results.notes.push(Note::new(NoteKind::Scope, "compare-and-set is not tested"));
     let mut line: Value = serde_json::from_str(&read(&dir, "c/runs.jsonl")).unwrap();
     line["evidence"] = serde_json::to_value(Evidence::of(&results, None)).unwrap();
     dir.write("c/runs.jsonl", format!("{line}\n"));
     let summary = rashomon(&dir, "merge c").stdout;
     assert!(summary.contains("1 run, seed 1: durability was not checked"), "{summary}");
+    assert!(!summary.contains("compare-and-set"), "{summary}");
 }

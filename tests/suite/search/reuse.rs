@@ -1,9 +1,10 @@
 //! A campaign counts only the runs that tested what it now tests, and loses none of the others.
 
 use std::collections::BTreeSet;
-use std::fs;
+use std::net::TcpListener;
 use std::path::Path;
 use std::process::Command;
+use std::{fs, thread};
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -124,7 +125,7 @@ fn a_changed_input_is_tested_again_and_cannot_be_merged() {
     campaign("--seed 1 --out out");
     campaign("--seeds 1..2 --shard 1/2 --out shards/1");
     let same = campaign("--seed 1 --out out");
-    assert!(same.contains("1 run reused") && !same.contains("cannot tell"), "{same}");
+    assert!(same.contains("1 run reused"), "{same}");
     for (file, runs) in [("store.toml", 2), ("store.py", 3)] {
         dir.write(file, fs::read_to_string(dir.path().join(file)).unwrap() + "# changed\n");
         let changed = campaign("--seed 1 --out out");
@@ -143,17 +144,33 @@ fn a_changed_input_is_tested_again_and_cannot_be_merged() {
     dir.write("start.sh", r#"exec python3 store.py "$@""#);
     campaign("--seed 1 --out out");
     let doubtful = campaign("--seed 1 --out out");
-    assert!(doubtful.contains("warning: cannot tell"), "{doubtful}");
+    assert!(doubtful.contains("not reused, because no checksum identifies"), "{doubtful}");
 }
 
 #[test]
-fn reusing_runs_of_code_that_no_input_names_gives_a_warning() {
-    let Some(dir) = TestDir::with(&[Need::Sandbox]) else { return };
-    let line = "campaign --seed 1 --nemesis none --time-limit 1s --out out -- true";
-    for is_reused in [false, true] {
-        let run = rashomon(&dir, line);
-        assert_eq!(run.stderr.contains("warning: cannot tell"), is_reused, "{}", run.full_output());
-    }
+fn a_run_is_reused_only_if_its_build_is_identified() {
+    let node = TcpListener::bind("127.0.0.1:0").unwrap();
+    let store = format!("nodes = ['{}']\nassume_contact = true\n", node.local_addr().unwrap());
+    // Each step has the store's build, the options, and the number of runs that are logged after it.
+    let check = |version: &str, steps: &[(&str, &str, usize)]| {
+        let dir = TestDir::new();
+        dir.write("store.toml", format!("{store}{version}"));
+        for (build, options, runs) in steps {
+            dir.write("build", build);
+            let line = "campaign --store store.toml --time-limit 1s --rate 1 --out out";
+            let run = rashomon(&dir, &format!("{line} {options} -- true"));
+            assert_eq!(run.code(), Some(0), "{}", run.full_output());
+            assert_eq!(logged(&dir.path().join("out")).len(), *runs, "{}", run.full_output());
+        }
+        assert_eq!(rashomon(&dir, "merge out").code(), Some(0));
+    };
+    let [first, second] = ["--seeds 1..2 --shard 1/2", "--seeds 1..2 --shard 2/2"];
+    thread::scope(|scope| {
+        scope.spawn(|| check("", &[("a", "--seed 1", 1), ("a", "--seed 1", 2)]));
+        scope.spawn(|| check("", &[("a", first, 1), ("a", second, 2)]));
+        let steps = [("a", "--seed 1", 1), ("a", "--seed 1", 1), ("b", "--seed 1", 2)];
+        check("version = 'cat buil?'", &steps);
+    });
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::time::Duration;
 
-use rashomon_harness::internal::facts::notes::NoteKind;
+use rashomon_harness::internal::results::note::NoteKind;
 use rashomon_harness::internal::run::fault_log::{FaultSpan, Injected};
 use rashomon_harness::plan::WorkloadName;
 use rashomon_nemesis::Action;
@@ -81,7 +81,10 @@ fn every_crash_in_the_trace_is_a_fault_in_the_results() {
             assert!(fault.to_ns.is_none() || starts.iter().any(is_its_start), "{fault:?}");
         }
         assert!(faults.is_sorted_by_key(|fault| fault.from_ns), "{store}, seed {seed}");
-        assert!(results.notes().any(|note| note.kind == NoteKind::Clocks), "{store}, seed {seed}");
+        assert!(
+            results.notes.iter().any(|note| note.kind == NoteKind::Clocks),
+            "{store}, seed {seed}"
+        );
     }
     assert_eq!(Vec::from_iter(kinds), ["crash", "fsync-failure", "kill", "power-loss"]);
 }

@@ -209,7 +209,7 @@ fn checking_the_history_of_a_simulated_run_gives_the_same_verdict() {
                 report.why()
             );
         }
-        seen.insert(results.findings().decisive().map(|finding| finding.kind));
+        seen.insert(results.findings.decisive().map(|finding| finding.kind));
     }
     assert!(seen.is_superset(&needed), "{seen:?}");
 }

@@ -60,7 +60,7 @@ fn streaming_and_whole_history_checks_give_the_same_results() {
         let mut judged =
             digest.judge(&whole.plan, whole.recovery.clone(), found).expect("a valid history");
         // The simulator waives these findings in scenarios with only a few operations.
-        let waived = whole.findings().into_iter().filter(|finding| finding.waived);
+        let waived = whole.findings.clone().into_iter().filter(|finding| finding.waived);
         waived.for_each(|finding| judged.results.waive(finding.kind));
         rashomon_report::save(&judged, &directory).expect("the report can be saved");
         assert_same(&judged.results, &whole);

@@ -9,6 +9,7 @@ mod plans;
 mod routes;
 mod stored_results;
 mod termination;
+mod unfinished;
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -36,10 +36,10 @@ fn stored_results_have_findings_that_imply_their_verdict() {
         // Reports derive the remark about an expected anomaly from the guarantees.
         let why = json["why"].as_str().unwrap().split("; not linearizable, as expected").next();
         assert_eq!(json!([results.verdict, results.why]), json!([json["verdict"], why]));
-        assert_eq!(results.findings().verdict(), results.verdict, "{name}");
-        assert_eq!(parse(&json!(results)).findings(), results.findings(), "{name}");
+        assert_eq!(results.findings.verdict(), results.verdict, "{name}");
+        assert_eq!(parse(&json!(results)).findings, results.findings, "{name}");
         if json.get("findings").is_none() {
-            kinds.extend(results.findings().decisive().map(|finding| finding.kind));
+            kinds.extend(results.findings.decisive().map(|finding| finding.kind));
         }
     }
     use FindingKind::{Guarantee, Invariant, NotRecovered};
@@ -52,7 +52,7 @@ fn an_unknown_verdict_without_a_list_of_findings_gets_one() {
         let mut json = read(&TestDir::new().unpack("41b64f6/sim-raft/results.json"));
         (json["verdict"], json["untested"]) = (json!("unknown"), json!(untested));
         json["why"] = json!("a reason");
-        assert_eq!(parse(&json).findings().decisive(), Some(&Finding::new(kind, "a reason")));
+        assert_eq!(parse(&json).findings.decisive(), Some(&Finding::new(kind, "a reason")));
     }
 }
 
@@ -66,6 +66,6 @@ fn json_lists_findings_as_findings_and_never_as_guarantees() {
         let json = json!(results);
         assert_eq!(json["guarantees"], json!(valid)["guarantees"], "{kind}");
         assert_eq!(json["findings"], json!([finding]));
-        assert!(parse(&json).checked_guarantees().eq(&valid.guarantees), "{kind}");
+        assert!(parse(&json).guarantees.iter().eq(&valid.guarantees), "{kind}");
     }
 }

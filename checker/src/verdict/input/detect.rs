@@ -119,6 +119,11 @@ pub(crate) fn suggest(history: &History, format: Format) -> Option<Subject> {
     transactions.or_else(collection).or_else(object).or_else(updated)
 }
 
+/// Detects the model of the operations that a run has recorded.
+pub fn model_of(history: &History) -> Option<Subject> {
+    suggest(history, Format::Jsonl)
+}
+
 /// Explains why no model was detected, and lists the candidates. Returns `None` if no operation
 /// observed anything, so that no model could find a violation.
 pub(crate) fn why_undetected(history: &History) -> Option<String> {

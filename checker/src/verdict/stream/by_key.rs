@@ -149,8 +149,7 @@ impl ByKey {
         let mut groups: BTreeMap<usize, Vec<Event>> = BTreeMap::new();
         for event in events {
             let Process::Client(process) = event.process else {
-                let cuts_short =
-                    Finding::of_event(event).is_some_and(|it| it.kind.cuts_run_short());
+                let cuts_short = Finding::of_event(event).is_some_and(|it| it.cuts_run_short());
                 if cuts_short || [FINAL_READS, UNSTATED_CLOCKS].contains(&&*event.f) {
                     self.common.push(event.clone());
                 }

@@ -77,7 +77,7 @@ struct HistorySource {
 #[derive(Debug)]
 enum CheckMode {
     PerKey(Box<PerKeyCheck>),
-    WholeFile(WholeFileCheck),
+    WholeFile(Box<WholeFileCheck>),
 }
 
 /// State for checking each key separately, in bounded memory. Supports only JSON lines with the
@@ -334,7 +334,7 @@ impl Stream {
                     arguments,
                 }))
             }
-            None => CheckMode::WholeFile(WholeFileCheck::new(&source.path)),
+            None => CheckMode::WholeFile(Box::new(WholeFileCheck::new(&source.path))),
         };
         Ok(Stream { source, mode, violation: None, has_ended: false })
     }
@@ -352,7 +352,8 @@ impl Stream {
             CheckMode::PerKey(keys) => match keys.poll(&self.source) {
                 Ok(events) => (events, keys.violation()),
                 Err(()) => {
-                    self.mode = CheckMode::WholeFile(WholeFileCheck::new(&self.source.path));
+                    self.mode =
+                        CheckMode::WholeFile(Box::new(WholeFileCheck::new(&self.source.path)));
                     (Some(Vec::new()), None)
                 }
             },

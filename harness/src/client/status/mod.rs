@@ -5,7 +5,6 @@ use std::fmt;
 use std::time::Duration;
 
 use super::NodeStatus;
-use crate::facts::recovery::MissingData;
 use crate::run_files::redaction;
 
 /// Maximum number of characters of an error or a response that a reason quotes.
@@ -71,7 +70,7 @@ impl fmt::Display for NotServing {
         match self {
             NotServing::Silent(why) => write!(f, "does not answer: {why}"),
             NotServing::NotReady(why) => write!(f, "does not serve: {why}"),
-            NotServing::DataMissing(what) => MissingData { what, kept_by: None }.fmt(f),
+            NotServing::DataMissing(what) => write!(f, "no longer has the {what}"),
         }
     }
 }

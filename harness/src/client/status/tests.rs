@@ -69,18 +69,18 @@ fn cluster(design: &'static str, nodes: &'static str) -> (ClusterHandle, BTreeSe
 #[tokio::test]
 async fn a_failed_recovery_has_the_node_s_reason_and_missing_data_comes_first() {
     for (nodes, reason, name) in [
-        ("L.f", "n2 does not answer: connection refused", None),
-        ("Lfe", "n3 does not serve: it knows of no leader", None),
-        (".em", "n3 no longer has the stream", Some("data-missing")),
-        ("mmm", "n1 no longer has the stream", Some("data-missing")),
-        ("Lfm", "n3 no longer has the stream, but n1 still has it", None),
-        (".mf", "n2 no longer has the stream, but n3 still has it", None),
+        ("L.f", "n2 does not answer: connection refused", "node-unavailable"),
+        ("Lfe", "n3 does not serve: it knows of no leader", "node-unavailable"),
+        (".em", "n3 no longer has the stream", "data-missing"),
+        ("mmm", "n1 no longer has the stream", "data-missing"),
+        ("Lfm", "n3 no longer has the stream, but n1 still has it", "nodes-disagree"),
+        (".mf", "n2 no longer has the stream, but n3 still has it", "nodes-disagree"),
     ] {
         let (handle, all) = cluster("leader", nodes);
-        let why = handle.settled(&all, &BTreeSet::new()).await.unwrap_err().why;
-        assert_eq!(why, reason);
-        let finding = Recovery { took_ms: None, missing: Some(why) }.finding().unwrap();
-        assert_eq!(finding.name.as_deref(), name);
+        let unsettled = handle.settled(&all, &BTreeSet::new()).await.unwrap_err();
+        assert_eq!(unsettled.why, reason);
+        let finding = Recovery::failed(unsettled).finding().unwrap();
+        assert_eq!(finding.name.as_deref(), Some(name));
     }
 }
 

@@ -96,6 +96,7 @@ mod tests {
             took_effect: true,
             took_effect_ns: None,
             observed: String::new(),
+            observation: None,
             unscheduled: false,
         }
     }

@@ -256,6 +256,7 @@ mod tests {
             took_effect: true,
             took_effect_ns: None,
             observed: String::new(),
+            observation: None,
             unscheduled: kind == "slow-cpu",
         };
         let affected_nodes = affected_nodes(&fault, &nodes);

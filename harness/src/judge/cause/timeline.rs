@@ -8,9 +8,9 @@ use rashomon_nemesis::{Action, Node, NodeFault, Shutdown};
 
 use super::formatting::format_time;
 use super::nodes::{AffectedComponent, EffectKind, FaultEffect, effect_on_node};
-use crate::facts::faults::Observed;
 use crate::results::statistics::Coverage;
 use crate::run::fault_log::{BIT_ROT, FaultSpan, Injected, LeaderChange};
+use crate::run::observation::Observation;
 
 /// A time interval, in nanoseconds since the start of the run.
 #[derive(Clone, Copy, Debug)]
@@ -298,7 +298,7 @@ impl<'a> ClusterTimeline<'a> {
                 let mut faults = self.effects(node, Interval { from: fault.from_ns, to: time_ns });
                 faults.any(|(other, _)| other.kind == BIT_ROT)
             };
-            let has_left = Observed::read(&fault.observed) == Observed::NodesLeft;
+            let has_left = fault.observation == Some(Observation::NodesLeft);
             let has_started = !has_left && !nodes.iter().all(failed_to_start);
             has_started.then_some(Restart { nodes, how: *how, time_ns })
         };

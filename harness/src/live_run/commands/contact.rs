@@ -87,6 +87,8 @@ impl EffectiveFault {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum MissingContact {
     Never,
+    /// Packets cannot be counted here, and nothing else shows that a command has used the store.
+    Unseen,
     /// The faults hit only these nodes, none of which was ever reached.
     WithFaultedNodes(BTreeSet<Node>),
     BeforeFault,
@@ -110,6 +112,12 @@ impl MissingContact {
             MissingContact::Never => format!(
                 "no command {contact}, so nothing was tested; connect to an address in \
                  $RASHOMON_NODES ({}), or to a Compose file's published port on localhost",
+                environment.addresses.join(",")
+            ),
+            MissingContact::Unseen => format!(
+                "no command was seen to connect to an address in $RASHOMON_NODES ({}), record an \
+                 operation or evaluate an assertion, so perhaps nothing was tested; if the commands \
+                 reach the store in another way, add `assume_contact = true` to the store file",
                 environment.addresses.join(",")
             ),
             MissingContact::WithFaultedNodes(nodes) => format!(

@@ -1,10 +1,13 @@
-//! Records what passing commands have not shown, for the warnings and notes beside the verdict.
+//! Records what passing commands have not shown, as notes and findings.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Instant;
 
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
+
 use super::contact::EffectiveFault;
+use crate::results::note::{Note, NoteKind};
 use crate::text::figures::many;
 use crate::workload::commands::outages::Outages;
 use crate::workload::commands::output::shortened;
@@ -54,37 +57,43 @@ impl CommandGaps {
     }
 
     /// Returns the signs that the suite does not work as intended.
-    pub(super) fn warnings(&self) -> Vec<String> {
-        let unreachable = list(&(&self.unreachable_tests - &self.run_tests))
-            .map(|names| format!("these tests never ran, because they could not connect: {names}"));
-        let retries = (self.unexplained_retries > 0).then(|| {
-            let tests = many(self.unexplained_retries as usize, "failed test");
-            format!(
-                "the runner retried {tests}, which may hide a wrong answer; turn off its retries"
-            )
+    pub(super) fn warnings(&self) -> Vec<Note> {
+        let unreachable = list(&(&self.unreachable_tests - &self.run_tests)).map(|names| {
+            let text = format!("these tests never ran, because they could not connect: {names}");
+            Note::new(NoteKind::SkippedTests, text).named("unreachable")
         });
-        [unreachable, self.usual_error.clone(), retries, self.junit_advice.clone()]
-            .into_iter()
-            .flatten()
-            .collect()
+        let usual_error = self.usual_error.as_ref().map(|text| Note::setup("usual-error", text));
+        let junit_advice = self.junit_advice.as_ref().map(|text| Note::setup("junit", text));
+        [unreachable, usual_error, junit_advice].into_iter().flatten().collect()
+    }
+
+    /// Returns a finding if the runner has repeated failed tests without showing their errors.
+    pub(super) fn unexplained_retries(&self) -> Option<Finding> {
+        let message = format!(
+            "the runner retried {} without showing why, so either the store gave a wrong answer \
+             once, or it was only unavailable; turn off the runner's retries",
+            many(self.unexplained_retries as usize, "failed test")
+        );
+        let finding = Finding::new(FindingKind::Undecided, message).named("retried-tests");
+        (self.unexplained_retries > 0).then_some(finding)
     }
 
     /// Returns a note about the other tests that were skipped in every execution.
-    pub(super) fn never_run_note(&self) -> Option<String> {
+    pub(super) fn never_run_note(&self) -> Option<Note> {
         let never_run = &self.skipped_tests - &self.run_tests;
         let names = list(&(&never_run - &self.unreachable_tests))?;
-        Some(format!("these tests were always skipped: {names}"))
+        Some(Note::new(NoteKind::Scope, format!("these tests were always skipped: {names}")))
     }
 
     /// Returns a note if no execution has reported its tests.
-    pub(super) fn exit_status_note(&self) -> Option<String> {
+    pub(super) fn exit_status_note(&self) -> Option<Note> {
         let note = "only exit statuses were seen, not individual tests; if a script may hide a \
                     failure, let it print the runner's output or write $RASHOMON_JUNIT";
-        (!self.has_tests).then(|| note.to_owned())
+        (!self.has_tests).then(|| Note::new(NoteKind::Scope, note))
     }
 
     /// Returns a note if there were crashes among the `faults`, but no execution passed across one.
-    pub(super) fn durability_note(&self, faults: &[EffectiveFault]) -> Option<String> {
+    pub(super) fn durability_note(&self, faults: &[EffectiveFault]) -> Option<Note> {
         let mut crashes = faults.iter().filter(|fault| fault.is_crash).peekable();
         crashes.peek()?;
         let is_spanned = |crash: &EffectiveFault| {
@@ -96,7 +105,7 @@ impl CommandGaps {
         };
         let note = "no passing execution spanned a kill or power loss, so durability was checked \
                     only if the tests read the data of earlier executions";
-        (!crashes.any(is_spanned)).then(|| note.to_owned())
+        (!crashes.any(is_spanned)).then(|| Note::new(NoteKind::UntestedDurability, note))
     }
 }
 
@@ -136,6 +145,7 @@ mod tests {
                 took_effect: true,
                 took_effect_ns: Some(20),
                 observed: String::new(),
+                observation: None,
                 unscheduled: false,
             };
             let faults = EffectiveFault::list(&[kill], origin);

@@ -25,7 +25,9 @@ use std::time::{Duration, Instant};
 use rand::RngExt;
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand_chacha::ChaCha8Rng;
+use rashomon_checker::History;
 use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
+use rashomon_checker::internal::verdict::input::detect;
 use rashomon_nemesis::internal::os::exchange::QuietRequest;
 use tokio::sync::{mpsc, watch};
 
@@ -33,15 +35,15 @@ use self::contact::{ContactLog, EffectiveFault, MissingContact};
 use self::pool::{CommandPool, Completion};
 use super::driver::FindingLog;
 use super::live::Watcher;
-use crate::judge::warnings;
 use crate::plan::Plan;
 use crate::plan::streams::{Stream, stream};
+use crate::results::note::{Note, NoteKind};
 use crate::run::live_hooks::RunStatus;
 use crate::run::machine::Run;
 use crate::run_files::run_dir::RunDir;
 use crate::workload::commands::Commands;
 use crate::workload::commands::operations::unix_time;
-use crate::workload::commands::properties::PropertyKind;
+use crate::workload::commands::properties::{Property, PropertyKind};
 use crate::workload::commands::schedule::{CommandSchedule, of_kind};
 use crate::workload::commands::template::{CommandKind, TestCommand, misspelt_checker};
 
@@ -85,7 +87,8 @@ pub(super) struct CommandWorkload<'a> {
     contact: ContactLog,
     /// The time from which commands ran after recovery, if they must make contact then.
     recovered: Option<Instant>,
-    warnings: Vec<String>,
+    /// Whether the `finally_` commands were left out, because a command had been killed.
+    has_skipped_finally: bool,
 }
 
 impl<'a> CommandWorkload<'a> {
@@ -109,7 +112,7 @@ impl<'a> CommandWorkload<'a> {
             quiet_period,
             contact: ContactLog::default(),
             recovered: None,
-            warnings: Vec::new(),
+            has_skipped_finally: false,
         }
     }
 
@@ -334,7 +337,7 @@ impl<'a> CommandWorkload<'a> {
         self.pool.stall_allowance.renew();
         let mut finally = of_kind(&self.commands, CommandKind::Finally);
         if self.pool.has_killed && !finally.is_empty() {
-            self.warnings.push(warnings::skipped_finally());
+            self.has_skipped_finally = true;
             finally.clear();
         }
         let faults = effective_faults(journal);
@@ -403,48 +406,33 @@ impl<'a> CommandWorkload<'a> {
         }
     }
 
-    /// Ends the commands, and records what they have and have not shown. Returns the warnings.
+    /// Ends the commands, and records what they have and have not shown.
     pub(super) fn finish(mut self, journal: &FindingLog, directory: &RunDir) -> CommandsOutcome {
         self.pool.close();
-        let recorder = &journal.recorder;
-        if self.plan.workload.commands().is_some() && !self.plan.workload.is_self_checked() {
-            let operations = std::mem::take(&mut self.pool.operations);
-            match operations.finish(unix_time(recorder.began())) {
-                Ok(events) if events.is_empty() => {
-                    let message =
-                        "nothing was tested: no command wrote an operation to $RASHOMON_HISTORY";
-                    self.pool.properties.add_once(Finding::new(FindingKind::NoReads, message));
-                }
-                Ok(events) => recorder.merge_on_finish(events),
-                Err(why) => {
-                    let message = format!("the operations were not checked: {why}");
-                    let finding = Finding::new(FindingKind::Undecided, message);
-                    self.pool.properties.add_once(finding.named("unreadable-history"));
-                }
-            }
-        }
-        if let Err(error) = self.pool.properties.table.save(directory) {
-            self.warnings.push(format!("the table of properties was not saved: {error}"));
-        }
-        if let Err(error) = self.pool.executions.save(directory, recorder.began()) {
-            self.warnings.push(format!("the record of the executions was not saved: {error}"));
-        }
-        if self.pool.has_unchecked_operations {
-            let warning = "the operations in $RASHOMON_HISTORY were not checked; name a --model";
-            self.warnings.push(warning.into());
+        let has_contact = self.has_signs_of_contact();
+        let detected_model = self.record_operations(journal);
+        if let Some(finding) = self.pool.results.gaps.unexplained_retries() {
+            self.pool.properties.add_once(finding);
         }
         self.record_findings(journal);
+        let mut notes = self.pool.results.gaps.warnings();
+        if let Err(error) = self.pool.properties.table.save(directory) {
+            let text = format!("the table of properties was not saved: {error}");
+            notes.push(Note::setup("properties", text));
+        }
+        if let Err(error) = self.pool.executions.save(directory, journal.recorder.began()) {
+            let text = format!("the record of the executions was not saved: {error}");
+            notes.push(Note::setup("executions", text));
+        }
         let faults = effective_faults(journal);
         let mut missing_evidence = Vec::from_iter(self.missing_evidence(&faults));
         if !self.commands.is_empty() {
-            match self.contact.missing(&faults, self.recovered) {
-                // Without faults, an embedded suite shows only that it passes in its copy of the project.
-                Some(MissingContact::Never)
-                    if faults.is_empty() && self.pool.environment.embedded.is_some() =>
-                {
-                    self.warnings.push("no command wrote data that a fault could affect".into());
-                }
-                // The lack of any contact explains the lack of other evidence.
+            let missing = match self.contact.is_observed() || has_contact {
+                true => self.contact.missing(&faults, self.recovered),
+                false => Some(MissingContact::Unseen),
+            };
+            // The lack of any contact explains the lack of other evidence.
+            match missing {
                 Some(missing)
                     if missing_evidence.is_empty() || missing == MissingContact::Never =>
                 {
@@ -452,7 +440,7 @@ impl<'a> CommandWorkload<'a> {
                     missing_evidence.insert(0, finding);
                 }
                 Some(_) => {}
-                None => self.warnings.extend(self.contact_warning(&faults)),
+                None => notes.extend(self.unreached_nodes(&faults)),
             }
         }
         if missing_evidence.is_empty()
@@ -464,44 +452,100 @@ impl<'a> CommandWorkload<'a> {
         if let Some(finding) = misspelt_checker(&self.commands) {
             missing_evidence.insert(0, finding);
         }
-        self.warnings.extend(self.pool.results.gaps.warnings());
-        CommandsOutcome {
-            missing_evidence,
-            caveats: self.caveats(&faults),
-            warnings: self.warnings,
+        if self.has_skipped_finally {
+            let text = "the `finally_` commands did not run, because a command was killed";
+            if of_kind(&self.commands, CommandKind::Eventually).is_empty() {
+                let message = format!("{text}; use `eventually_` to check after a kill");
+                missing_evidence
+                    .push(Finding::new(FindingKind::NoReads, message).named("no-check"));
+            } else {
+                notes.push(Note::new(NoteKind::SkippedTests, text).named("finally"));
+            }
         }
+        notes.extend(self.pool.results.gaps.never_run_note());
+        if detected_model.is_none() {
+            notes.extend(self.limits_of_own_checks(&faults));
+        }
+        CommandsOutcome { missing_evidence, notes, detected_model }
+    }
+
+    /// Returns whether the commands have used the store, as far as that shows without counting packets.
+    fn has_signs_of_contact(&self) -> bool {
+        // A command inside a service may only prompt that service to evaluate its assertions.
+        let is_inside = self.commands.iter().all(|command| command.node.is_some());
+        let is_evaluated = |property: &&Property| {
+            property.kind != PropertyKind::Command && property.passed + property.failed > 0
+        };
+        self.pool.has_shown_contact()
+            || is_inside && self.pool.properties.table.sorted().iter().any(is_evaluated)
+    }
+
+    /// Adds the operations that the commands have written to the history. Returns their model, if the
+    /// plan names none.
+    fn record_operations(&mut self, journal: &FindingLog) -> Option<String> {
+        self.plan.workload.commands()?;
+        let has_model = !self.plan.workload.is_self_checked();
+        let operations = std::mem::take(&mut self.pool.operations);
+        if !has_model && operations.is_empty() {
+            return None;
+        }
+        let why = match operations.finish(unix_time(journal.recorder.began())) {
+            Ok(events) if events.is_empty() => {
+                let message =
+                    "nothing was tested: no command wrote an operation to $RASHOMON_HISTORY";
+                self.pool.properties.add_once(Finding::new(FindingKind::NoReads, message));
+                return None;
+            }
+            Ok(events) if has_model => {
+                journal.recorder.merge_on_finish(events);
+                return None;
+            }
+            Ok(events) => {
+                let history = History::from_events(&events).ok();
+                if let Some(model) = history.as_ref().and_then(detect::model_of) {
+                    journal.recorder.merge_on_finish(events);
+                    return Some(model.to_string());
+                }
+                "their model cannot be detected; name it with --model".to_owned()
+            }
+            Err(why) => why,
+        };
+        let message = format!("the operations were not checked: {why}");
+        let finding = Finding::new(FindingKind::Undecided, message).named("unreadable-history");
+        self.pool.properties.add_once(finding);
+        None
     }
 
     /// Returns the limits of a VALID verdict that a suite may have although it works as intended.
-    fn caveats(&self, faults: &[EffectiveFault]) -> Vec<String> {
+    fn limits_of_own_checks(&self, faults: &[EffectiveFault]) -> Vec<Note> {
         let gaps = &self.pool.results.gaps;
-        let mut caveats = Vec::from_iter(gaps.never_run_note());
+        let mut notes = Vec::new();
         let is_repeated = matches!(self.plan.workload.commands(), Some(Commands::Repeated(_)));
         if is_repeated && self.plan.workload.is_self_checked() {
             let properties = self.pool.properties.table.sorted();
             if properties.iter().all(|property| property.kind == PropertyKind::Command) {
-                caveats.extend(gaps.exit_status_note());
+                notes.extend(gaps.exit_status_note());
             }
             // An embedded database's commands must use earlier data anyway.
             if self.pool.environment.embedded.is_none() {
-                caveats.extend(gaps.durability_note(faults));
+                notes.extend(gaps.durability_note(faults));
             }
         }
-        caveats
+        notes
     }
 
-    /// Returns what is not known about the contact of commands that have made enough of it.
-    fn contact_warning(&self, faults: &[EffectiveFault]) -> Option<String> {
-        if !self.contact.is_observed() {
-            let warning = "contact between commands and nodes cannot be observed here, so a command \
-                           that never reaches the store would pass too";
-            return Some(warning.to_owned());
-        }
+    /// Returns a note about the faulted nodes that commands with enough contact have not reached.
+    fn unreached_nodes(&self, faults: &[EffectiveFault]) -> Option<Note> {
         let names = self.pool.names.names_of(&self.contact.unreached(faults));
-        let is_reported = !names.is_empty() && self.pool.environment.embedded.is_none();
-        is_reported.then(|| {
-            format!("no command reached these nodes after their last fault: {}", names.join(", "))
-        })
+        if names.is_empty()
+            || !self.contact.is_observed()
+            || self.pool.environment.embedded.is_some()
+        {
+            return None;
+        }
+        let text =
+            format!("no command reached these nodes after their last fault: {}", names.join(", "));
+        Some(Note::setup("unreached-nodes", text))
     }
 
     /// Returns a finding unless a command passed or an assertion was evaluated after a fault.
@@ -536,6 +580,7 @@ fn effective_faults(journal: &FindingLog) -> Vec<EffectiveFault> {
 /// What the commands add to the end of a run.
 pub(super) struct CommandsOutcome {
     pub(super) missing_evidence: Vec<Finding>,
-    pub(super) warnings: Vec<String>,
-    pub(super) caveats: Vec<String>,
+    pub(super) notes: Vec<Note>,
+    /// The model of the operations that the commands recorded, if the plan names none.
+    pub(super) detected_model: Option<String>,
 }

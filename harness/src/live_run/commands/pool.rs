@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 use rashomon_nemesis::Node;
+use rashomon_nemesis::internal::os::connection_watch::ConnectionWatch;
 use rashomon_nemesis::internal::os::exchange::tail::ChangeNotifier;
 use rashomon_nemesis::internal::os::exchange::{Exchange, Outbox, QuietRequest};
 use rashomon_nemesis::internal::os::guest::{Guest, GuestCommand};
@@ -104,8 +105,11 @@ pub(crate) struct CommandPool<'a> {
     pub(super) executions: ExecutionLog,
     /// Whether a fault or the harness has ended a command.
     pub(super) has_killed: bool,
-    /// Whether a command has written operations although there is no model.
-    pub(super) has_unchecked_operations: bool,
+    /// Whether the user has stated that the commands use the store.
+    pub(in crate::live_run) is_contact_assumed: bool,
+    /// Whether a command has recorded an operation or evaluated an assertion.
+    has_reported_results: bool,
+    connections: ConnectionWatch,
 }
 
 impl<'a> CommandPool<'a> {
@@ -138,7 +142,9 @@ impl<'a> CommandPool<'a> {
             operations: CommandOperations::default(),
             executions: ExecutionLog::new(),
             has_killed: false,
-            has_unchecked_operations: false,
+            is_contact_assumed: false,
+            has_reported_results: false,
+            connections: ConnectionWatch::default(),
         };
         pool.refresh_environment();
         pool
@@ -165,6 +171,11 @@ impl<'a> CommandPool<'a> {
     /// Returns the time that a command may take while no fault is active.
     pub(super) fn timeout(&self) -> Duration {
         Duration::from_millis(self.plan.operation_timeout_ms)
+    }
+
+    /// Returns whether a command is known to have used the store, where packets are not counted.
+    pub(super) fn has_shown_contact(&self) -> bool {
+        self.is_contact_assumed || self.has_reported_results || self.connections.has_connected()
     }
 
     pub(super) fn running_kinds(&self) -> Vec<CommandKind> {
@@ -217,7 +228,10 @@ impl<'a> CommandPool<'a> {
         }
         let guest = match inside {
             Some((node, cluster)) => cluster.start_command(node, &guest)?,
-            None => Some(Guest::start(&guest)?),
+            None if self.environment.contact.is_some() || self.has_shown_contact() => {
+                Some(Guest::start(&guest)?)
+            }
+            None => Some(self.connections.start(&guest, &self.environment.addresses)?),
         };
         let Some(guest) = guest else {
             outbox.remove();
@@ -488,17 +502,15 @@ impl<'a> CommandPool<'a> {
             _ => &self.tally.info,
         };
         counter.fetch_add(1, Ordering::Relaxed);
+        self.has_reported_results |=
+            execution.history_bytes > 0 || self.properties.has_evaluated_assertion(number);
         let is_evidence = matches!(outcome, ExecutionOutcome::Passed | ExecutionOutcome::Failed)
             || self.properties.has_evaluated_assertion(number);
         self.properties.on_execution_ended(number, &output);
         let is_killed = killed.is_some();
         self.has_killed |= is_killed;
-        if self.plan.workload.is_self_checked() {
-            self.has_unchecked_operations |= execution.history_bytes > 0;
-        } else {
-            let lifetime = unix_time(started)..unix_time(Instant::now());
-            self.operations.add(&command.name, &outbox, lifetime, is_killed);
-        }
+        let lifetime = unix_time(started)..unix_time(Instant::now());
+        self.operations.add(&command.name, &outbox, lifetime, is_killed);
         outbox.remove();
         let (at, took) = (self.properties.describe_time(started), started.elapsed().as_secs_f64());
         let heading = format!("--- #{number} {source} started {at}, ran {took:.2} s, and {result}");

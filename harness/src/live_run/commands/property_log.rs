@@ -6,8 +6,8 @@ use std::time::Instant;
 
 use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 
-use crate::facts::findings::{OUTPUT_HEADING, at_time};
 use crate::run::machine::nanoseconds;
+use crate::text::figures::at_time;
 use crate::workload::commands::assertion::{Assertion, Message};
 use crate::workload::commands::output::Output;
 use crate::workload::commands::properties::{Failure, Properties, PropertyKind};
@@ -30,6 +30,8 @@ pub(super) struct ReportedFailure {
     /// The name of the finding.
     pub(super) identity: String,
     pub(super) details: Vec<String>,
+    /// The option that declares the failure as an outage, if it looks like one.
+    pub(super) declaration: Option<String>,
 }
 
 /// The number of an execution of a command, and its output so far.
@@ -308,7 +310,8 @@ impl PropertyLog {
             return self.add_once(Finding::new(FindingKind::Invariant, message).named(name));
         }
         let sentence = self.describe_failure(&failure, source, exit);
-        let finding = Finding::new(FindingKind::Invariant, sentence).named(failure.identity);
+        let mut finding = Finding::new(FindingKind::Invariant, sentence).named(failure.identity);
+        finding.declaration = failure.declaration;
         self.add_once(finding.with_details(failure.details));
     }
 
@@ -339,7 +342,8 @@ impl PropertyLog {
         } else {
             "further-doubtful-failures".to_owned()
         };
-        let finding = Finding::new(FindingKind::Undecided, sentence).named(name.clone());
+        let mut finding = Finding::new(FindingKind::Undecided, sentence).named(name.clone());
+        finding.declaration = failure.declaration;
         self.doubts.entry(name).or_insert(finding.with_details(failure.details));
     }
 
@@ -389,7 +393,7 @@ fn name_tests(failures: &[ReportedFailure]) -> String {
 pub(super) fn quote(output: &[String]) -> impl Iterator<Item = String> {
     let last = &output[output.len().saturating_sub(QUOTED_LINES)..];
     last.first()
-        .map(|_| OUTPUT_HEADING.to_owned())
+        .map(|_| "output:".to_owned())
         .into_iter()
         .chain(last.iter().map(|it| format!("  {it}")))
 }

@@ -342,10 +342,10 @@ impl CommandResults {
                 continue;
             }
             let mut reported = self.report(failure, command);
-            reported.details.extend(self.advice(log, failure, command, overlaps_fault));
             reported
                 .details
                 .extend(self.gaps.junit_advice.clone().filter(|_| failure.name.is_none()));
+            self.advise(&mut reported, log, failure, command, overlaps_fault);
             let follows_outage = (was_interrupted || has_outage)
                 && may_be_leftover
                 && !is_crash
@@ -461,6 +461,7 @@ impl CommandResults {
             message: failure.message.clone(),
             identity: self.identity(failure, command),
             details: quote(&quoted_lines(failure, command)).collect(),
+            declaration: None,
         }
     }
 
@@ -479,15 +480,16 @@ impl CommandResults {
         }
     }
 
-    /// Returns the lines that tell how to declare `failure` as an outage, or why a declaration does
-    /// not cover it.
-    fn advice(
+    /// Adds to `reported` how to declare `failure` as an outage, or why a declaration does not cover
+    /// it.
+    fn advise(
         &mut self,
+        reported: &mut ReportedFailure,
         log: &PropertyLog,
         failure: &TestFailure,
         command: &ExitedCommand<'_>,
         overlaps_fault: bool,
-    ) -> Vec<String> {
+    ) {
         let is_declared = self.outages.covers(failure, command.code);
         let has_earlier_outage = failure.name.is_some()
             && failure.earlier.iter().any(|message| looks_like_outage(&message.lines));
@@ -506,13 +508,13 @@ impl CommandResults {
             "This looks like an outage too."
         } else if !is_declared && overlaps_fault && may_be_outage {
             self.has_suggested = true;
-            let advice = "This looks like an outage that a fault caused, and tests must tolerate \
-                          outages. If it is one, declare it with the usual errors of outages:";
-            return vec![advice.to_owned(), format!("--unavailable '{SUGGESTION}'")];
+            reported.declaration = Some(format!("--unavailable '{SUGGESTION}'"));
+            "This looks like an outage that a fault caused, and tests must tolerate outages. If it \
+             is one, declare it with the usual errors of outages:"
         } else {
-            return Vec::new();
+            return;
         };
-        vec![reason.to_owned()]
+        reported.details.push(reason.to_owned());
     }
 
     /// Adds the findings about doubtful failures, and one if every execution has skipped all its tests.

@@ -8,8 +8,10 @@ use super::{FaultScheduler, HealStep, OpenFault, RunningFaultCommand};
 use crate::run::effects::Effect;
 use crate::run::fault_log;
 use crate::run::machine::EffectQueue;
+use crate::run::observation::Observation;
 use crate::run::orders::Task;
 use crate::system::Applied;
+use crate::system::Ended;
 
 impl FaultScheduler {
     /// Returns whether the history records `action` when it begins, not when it is complete. A live
@@ -168,7 +170,9 @@ impl FaultScheduler {
                 if ended.took_effect {
                     self.failovers.on_effective_fault(&fault.action);
                 }
-                out.record(fault_log::healed(ended.fault, ended.took_effect, &ended.observed));
+                let Ended { fault: id, took_effect, observed, discarded_nothing } = ended;
+                let observation = discarded_nothing.then_some(Observation::DiscardedNothing);
+                out.record(fault_log::healed_with(id, took_effect, &observed, observation));
             }
         }
     }

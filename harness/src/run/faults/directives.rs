@@ -18,11 +18,11 @@ use rashomon_nemesis::{Node, Shutdown};
 
 use super::spacing::CrashPointTurnState;
 use super::{FaultCommand, FaultScheduler, RunningFaultCommand};
-use crate::facts::faults::describe_stack;
 use crate::run::crash_points::{self, ADMIN, CRASH_POINT, DISK_ERROR};
 use crate::run::effects::Alarm;
 use crate::run::fault_log;
 use crate::run::machine::{EffectQueue, nanoseconds};
+use crate::run::observation::Observation;
 
 /// A request for a crash point, admin action or custom fault, from the run to the live driver.
 /// These are separate from the public [`Effect`](crate::run::effects::Effect)s.
@@ -498,8 +498,13 @@ impl FaultScheduler {
         out.requests.push_back(DirectiveRequest::Release { step: number, error: None });
         self.sequence.on_crash_point_closed(number);
         if let Some(held) = &point.held {
-            let observed = describe_stack(&held.stack);
-            out.record(fault_log::healed(held.fault, point.suspends_or_injects_fault(), &observed));
+            let observed = match &held.stack[..] {
+                [] => "the stack is unknown".to_owned(),
+                frames => format!("stack: {}", frames.join(" < ")),
+            };
+            let took_effect = point.suspends_or_injects_fault();
+            let stack = Some(Observation::Stack(held.stack.clone()));
+            out.record(fault_log::healed_with(held.fault, took_effect, &observed, stack));
             return self.on_crash_point_finished(
                 number,
                 self.directives.lasting.contains_key(&number),

@@ -7,10 +7,10 @@ use rashomon_nemesis::internal::language::nodes::NodeSet;
 use rashomon_nemesis::{Action, FaultKind, Node};
 
 use super::{FaultScheduler, OpenFault, RequestCounts, RunningFaultCommand};
-use crate::facts::faults::NODES_LEFT;
 use crate::run::effects::Effect;
 use crate::run::fault_log;
 use crate::run::machine::EffectQueue;
+use crate::run::observation::Observation;
 use crate::run::orders::{FinishedRequest, Member, Reply, Task};
 use crate::system::Applied;
 use crate::system::cluster_state::Membership;
@@ -218,7 +218,13 @@ impl FaultScheduler {
             _ => false,
         };
         for OpenFault { id, took_effect, .. } in self.open.extract_if(.., is_over) {
-            out.record(fault_log::healed(id, took_effect, NODES_LEFT));
+            let observed = "its nodes are no members any more";
+            out.record(fault_log::healed_with(
+                id,
+                took_effect,
+                observed,
+                Some(Observation::NodesLeft),
+            ));
         }
     }
 

@@ -14,11 +14,11 @@ use rashomon_nemesis::internal::language::wait::{Event, Wait};
 use rashomon_nemesis::{FaultPlan, Node};
 
 use super::{FaultCommand, FaultScheduler};
-use crate::facts::faults::describe_steps_left;
 use crate::run::clients::Completion;
 use crate::run::effects::Alarm;
 use crate::run::fault_log::{self, SEQUENCE};
 use crate::run::machine::{EffectQueue, nanoseconds};
+use crate::run::observation::Observation;
 use crate::system::profile::Profile;
 use crate::text::figures::many;
 
@@ -240,8 +240,9 @@ impl FaultScheduler {
             let steps = many(remaining.len(), "step");
             let sentence = format!("the workload ended with {steps} of the sequence left");
             let fault = self.record_directive_fault(SEQUENCE, *first, None, &sentence, out);
-            let observed = describe_steps_left(remaining.len());
-            out.record(fault_log::healed(fault, false, &observed));
+            let observed = format!("steps left: {}", remaining.len());
+            let left = Some(Observation::StepsLeft(remaining.len()));
+            out.record(fault_log::healed_with(fault, false, &observed, left));
         }
     }
 }

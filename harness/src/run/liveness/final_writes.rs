@@ -13,8 +13,8 @@ use rashomon_nemesis::Node;
 
 use super::updates::AcceptedUpdates;
 use super::writers::RETRY_DELAY;
-use crate::facts::notes::WarningKind::UnwritableKeys;
 use crate::operation::Operation;
+use crate::results::note::{Note, NoteKind};
 use crate::run::machine::{EffectQueue, nanoseconds};
 use crate::text::figures::many;
 
@@ -56,7 +56,7 @@ pub(super) enum NextWrite {
     /// Wait until this time, or until a write completes.
     Wait(u64),
     /// Stop, with a warning if some key accepted no write.
-    End(Option<String>),
+    End(Option<Note>),
     /// Stop, because no node accepts any write.
     Unwritable(Finding),
 }
@@ -161,20 +161,23 @@ impl FinalWrites {
         }
     }
 
-    fn warning(&self) -> Option<String> {
+    fn warning(&self) -> Option<Note> {
         let untried = if self.round == 0 { self.pending.len() } else { 0 };
         let untried = (untried > 0)
             .then(|| format!("{} had no time for a final write", many(untried, "key")));
-        let Some((_, answer)) = self.rejected.first_key_value() else { return untried };
+        let Some((_, answer)) = self.rejected.first_key_value() else {
+            return untried.map(|text| Note::setup("final-writes", text));
+        };
         let names: Vec<String> =
             self.rejected.keys().take(MAX_NAMED_KEYS).map(Value::name).collect();
         let more = if self.rejected.len() > names.len() { ", …" } else { "" };
-        Some(format!(
-            "{UnwritableKeys}: {} ({}{more}) accepted writes earlier, but none within {:.0} s after the final reads; {answer}{}",
+        let text = format!(
+            "writes did not recover: {} ({}{more}) accepted writes earlier, but none within {:.0} s after the final reads; {answer}{}",
             many(self.rejected.len(), "key"),
             names.join(", "),
             self.timeout.as_secs_f64(),
             untried.map(|text| format!("; {text}")).unwrap_or_default(),
-        ))
+        );
+        Some(Note::new(NoteKind::UnwritableKeys, text))
     }
 }

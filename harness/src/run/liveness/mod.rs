@@ -23,14 +23,14 @@ use super::fault_log;
 use super::faults::failovers::{Failovers, Obligation};
 use super::faults::pacing::longest_failover;
 use super::machine::{Run, nanoseconds};
-use crate::facts::findings::at_time;
 use crate::judge::violation::MAJORITY_STALLED;
 use crate::operation::Answer;
 use crate::plan::Plan;
 use crate::plan::capabilities::Hosting;
+use crate::results::note::Note;
 use crate::run_files::redaction::redact;
 use crate::system::System;
-use crate::text::figures::span;
+use crate::text::figures::{at_time, span};
 use demand::{Demand, MIN_ATTEMPTS};
 use final_step::FinalStep;
 use updates::{AcceptedUpdates, rejection};
@@ -89,7 +89,7 @@ pub(super) struct Liveness {
 #[derive(Debug, Default)]
 pub(crate) struct LivenessOutcome {
     /// The warning about the keys that accepted no final write.
-    pub(crate) warning: Option<String>,
+    pub(crate) warning: Option<Note>,
     /// The minorities without which the cluster accepted a write after its recovery.
     pub(crate) figure: Option<String>,
     /// The nodes that were never needed for such a write.

@@ -6,7 +6,7 @@ use rashomon_checker::history::Value;
 use rashomon_checker::internal::common::sort;
 use rustc_hash::FxHashMap;
 
-use crate::facts::is_mismatch;
+use crate::operation::mismatch::is_mismatch;
 use crate::operation::transaction::{Step, TRANSACTION};
 use crate::operation::{Operation, Outcome};
 use crate::workload::name::WorkloadName;

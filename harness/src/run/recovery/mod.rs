@@ -23,10 +23,10 @@ use super::effects::{Effect, Query};
 use super::fault_log;
 use super::final_reads::FinalReads;
 use super::machine::{Run, nanoseconds};
-use crate::facts::recovery::UnsettledKind;
 use crate::operation::Outcome;
 use crate::system::Unsettled;
 use crate::system::cluster_state::Ending;
+use crate::system::obstacle::Obstacle;
 use rotation::LateRotation;
 use survivors::PartialRecovery;
 
@@ -106,7 +106,8 @@ pub(super) struct RecoveryState {
     last_restart: u64,
     /// Description of the condition that currently blocks recovery.
     obstacle: Option<String>,
-    missing: Option<String>,
+    /// The reason why the recovery has failed, if it has.
+    missing: Option<Unsettled>,
     /// For each client that performs final reads, its index and its node.
     readers: Vec<(usize, rashomon_nemesis::Node)>,
     reads: FinalReads,
@@ -423,7 +424,12 @@ impl Run {
         if self.faults.is_membership_restored() {
             self.on_members_restored(None);
         } else if has_recovery_timed_out {
-            self.on_members_restored(Some("the cluster's membership could not be restored".into()));
+            let why = "the cluster's membership could not be restored".into();
+            self.on_members_restored(Some(Unsettled {
+                kind: Obstacle::Disagreement,
+                why,
+                state: 0,
+            }));
         } else if self.faults.has_no_pending_requests() {
             if has_paused { self.restore_membership() } else { self.pause_for(POLL_INTERVAL) }
         }
@@ -441,7 +447,7 @@ impl Run {
         }
     }
 
-    fn on_members_restored(&mut self, missing: Option<String>) {
+    fn on_members_restored(&mut self, missing: Option<Unsettled>) {
         self.recovery_state().missing = missing;
         if self.ending == Ending::NoReads {
             self.finish_recovery(None);
@@ -469,11 +475,14 @@ impl Run {
 
     /// Handles a convergence result. Returns `Some(None)` on convergence, `Some(Some(reason))` on a
     /// timeout, and `None` to keep polling.
-    fn on_convergence_result(&mut self, settled: Result<(), Unsettled>) -> Option<Option<String>> {
+    fn on_convergence_result(
+        &mut self,
+        settled: Result<(), Unsettled>,
+    ) -> Option<Option<Unsettled>> {
         self.recovery_state().obstacle = settled.as_ref().err().map(|it| it.why.clone());
-        let Err(Unsettled { why, state }) = settled else { return Some(None) };
-        if self.has_recovery_timed_out(Some(state)) {
-            return Some(Some(why));
+        let Err(unsettled) = settled else { return Some(None) };
+        if self.has_recovery_timed_out(Some(unsettled.state)) {
+            return Some(Some(unsettled));
         }
         if let RecoveryStage::Settling { asked, .. } | RecoveryStage::Converging { asked } =
             &mut self.recovery_state().stage
@@ -484,7 +493,7 @@ impl Run {
         None
     }
 
-    fn on_converged_before_reads(&mut self, missing: Option<String>) {
+    fn on_converged_before_reads(&mut self, missing: Option<Unsettled>) {
         let has_failed = missing.is_some();
         self.recovery_state().missing = missing;
         if has_failed && self.faults.is_live {
@@ -564,7 +573,12 @@ impl Run {
         if now >= recovering.limit {
             recovering.partial.has_failed_reader = true;
             if recovering.partial.given_up.is_none() {
-                recovering.missing = recovering.missing.take().or(recovering.obstacle.clone());
+                let failed_read = recovering.obstacle.clone().map(|why| Unsettled {
+                    kind: Obstacle::Unavailable,
+                    why,
+                    state: 0,
+                });
+                recovering.missing = recovering.missing.take().or(failed_read);
             }
             return self.start_final_reader(reader + 1);
         }
@@ -577,16 +591,16 @@ impl Run {
         let recovering = self.recovery_state();
         (recovering.is_first_round, recovering.obstacle) = (false, None);
         recovering.overlapped_reads.clear();
-        if let Some(Unsettled { why, state }) = recovering.reads.end_round(&names) {
+        if let Some(unsettled) = recovering.reads.end_round(&names) {
             if recovering.partial.given_up.is_some() {
                 recovering.partial.reads_differ = true;
                 return self.finish_recovery(None);
             }
-            let has_recovery_timed_out = self.has_recovery_timed_out(Some(state));
+            let has_recovery_timed_out = self.has_recovery_timed_out(Some(unsettled.state));
             let recovering = self.recovery_state();
-            recovering.obstacle = Some(why.clone());
+            recovering.obstacle = Some(unsettled.why.clone());
             if has_recovery_timed_out {
-                recovering.missing.get_or_insert(why);
+                recovering.missing.get_or_insert(unsettled);
             }
             if recovering.missing.is_none() {
                 recovering.stage = RecoveryStage::NextRound;
@@ -607,7 +621,7 @@ impl Run {
         }
     }
 
-    fn on_converged_after_reads(&mut self, missing: Option<String>) {
+    fn on_converged_after_reads(&mut self, missing: Option<Unsettled>) {
         if missing.is_none() && !self.linearizable {
             self.query_snapshot_convergence();
         } else {
@@ -622,7 +636,7 @@ impl Run {
         self.out.push(Effect::Ask(Query::Settled { thorough: true }));
     }
 
-    fn finish_recovery(&mut self, missing: Option<String>) {
+    fn finish_recovery(&mut self, missing: Option<Unsettled>) {
         let now = self.out.now;
         let recovering = self.recovery_state();
         recovering.missing = recovering.missing.take().or(missing);
@@ -641,12 +655,13 @@ impl Run {
         let took_ms = has_recovered.then_some(took / 1_000_000);
         self.phase = RunPhase::Over;
         self.pause = u64::MAX;
-        self.end_after_probe(Recovery { took_ms, missing });
+        let recovered = || Recovery { took_ms, ..Recovery::default() };
+        self.end_after_probe(missing.map_or_else(recovered, Recovery::failed));
     }
 }
 
 /// The result of the recovery phase, which follows the healing of all faults.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Recovery {
     /// Time until all nodes served requests and agreed, in milliseconds from the end of the
@@ -655,15 +670,26 @@ pub struct Recovery {
     /// The reason why the system had not recovered when the run stopped waiting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub missing: Option<String>,
+    /// The kind of that reason. Stored results have it as the name of a finding.
+    #[serde(skip)]
+    pub obstacle: Obstacle,
 }
 
 impl Recovery {
+    /// Returns the result of a recovery that has failed for this `reason`.
+    pub(crate) fn failed(reason: Unsettled) -> Self {
+        Recovery { took_ms: None, missing: Some(reason.why), obstacle: reason.kind }
+    }
+
     /// Returns a finding if the system did not recover.
     pub(crate) fn finding(&self) -> Option<Finding> {
         let missing = self.missing.as_ref()?;
         let message = format!("after every fault was healed the store did not recover: {missing}");
-        let finding = Finding::new(FindingKind::NotRecovered, message);
-        let is_lost = UnsettledKind::read(missing) == UnsettledKind::DataLost;
-        Some(if is_lost { finding.named("data-missing") } else { finding })
+        let mut finding =
+            Finding::new(FindingKind::NotRecovered, message).named(self.obstacle.finding_name());
+        if let Obstacle::Exited(exit) = self.obstacle {
+            finding.exit = Some(exit);
+        }
+        Some(finding)
     }
 }

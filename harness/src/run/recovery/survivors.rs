@@ -13,13 +13,13 @@ use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 use rashomon_nemesis::Node;
 
 use super::{POLL_INTERVAL, RecoveryStage, RunPhase};
-use crate::facts::recovery::UnsettledKind;
 use crate::run::effects::{Effect, Query};
 use crate::run::fault_log;
 use crate::run::machine::{Run, nanoseconds};
 use crate::system::Unsettled;
 use crate::system::cluster_state::Ending;
 use crate::system::cluster_state::Survivors;
+use crate::system::obstacle::Obstacle;
 
 /// Time that the surviving nodes get to catch up after a violation, which covers an election.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -150,10 +150,12 @@ impl Run {
 
     /// Ends the recovery with the cluster's reason, if that is lost data or quotes a node's log.
     pub(super) fn on_reason_for_failed_read(&mut self, settled: Result<(), Unsettled>) {
-        if let Err(Unsettled { why, .. }) = settled
-            && UnsettledKind::read(&why) != UnsettledKind::Other
+        // A failed health check also quotes its output.
+        if let Err(unsettled) = settled
+            && (!matches!(unsettled.kind, Obstacle::Unavailable | Obstacle::Disagreement)
+                || unsettled.why.lines().count() > 1)
         {
-            self.recovery_state().missing = Some(why);
+            self.recovery_state().missing = Some(unsettled);
         }
         self.finish_recovery(None);
     }

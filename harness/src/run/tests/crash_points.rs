@@ -102,7 +102,7 @@ impl Cluster for MockCluster {
         }
         self.restarts_needed =
             self.restarts_needed.saturating_sub(matches!(action, Action::Restart(_)).into());
-        let end = |&fault| Ended { fault, took_effect: true, observed: String::new() };
+        let end = |&fault| Ended { fault, took_effect: true, ..Ended::default() };
         let ended = ends.iter().map(end).collect();
         Box::pin(async move {
             if matches!(action, Action::Shutdown(rashomon_nemesis::Shutdown::Stop, _)) {
@@ -150,7 +150,7 @@ impl Cluster for MockCluster {
     }
 
     fn settled<'a>(&'a self, _nodes: &'a BTreeSet<Node>) -> BoxFuture<'a, Result<(), Unsettled>> {
-        let unsettled = Unsettled { why: "n1 has exited".into(), state: 0 };
+        let unsettled = Unsettled { why: "n1 has exited".into(), state: 0, ..Unsettled::default() };
         Box::pin(async { if self.restarts_needed == 0 { Ok(()) } else { Err(unsettled) } })
     }
 

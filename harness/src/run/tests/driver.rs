@@ -467,7 +467,7 @@ impl TestDriver<'_> {
             _ => Vec::new(),
         };
         self.nodes.apply_action(action, &lost);
-        let ended = |fault: &u64| Ended { fault: *fault, took_effect: true, observed: "".into() };
+        let ended = |fault: &u64| Ended { fault: *fault, took_effect: true, ..Ended::default() };
         let ended = ends.iter().map(ended).collect();
         self.reply_after_latency(Input::Applied(Applied {
             took_effect: self.behaviour.takes_effect(),
@@ -487,7 +487,7 @@ impl RecordedTestRun {
             messages: Vec::new(),
             counts: Vec::new(),
             invoked: Vec::new(),
-            recovery: Recovery { took_ms: None, missing: None },
+            recovery: Recovery::default(),
             missed_deadline: None,
             over: 0,
         }

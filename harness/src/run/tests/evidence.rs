@@ -73,14 +73,14 @@ fn operations_that_succeed_after_a_stop_do_not_count() {
 fn a_failed_recovery_and_a_saved_violation_count_without_an_event() {
     let (plan, run) = run_with_outage("", 0);
     let judge = |recovery| judge_events(&plan, &run.events, recovery, &Scope::live()).unwrap();
-    let failed = Recovery { took_ms: None, missing: Some("n1 serves nothing".into()) };
-    assert_eq!(finding_kinds(judge(failed).results.findings()), [FindingKind::NotRecovered]);
+    let failed = Recovery { missing: Some("n1 serves nothing".into()), ..Recovery::default() };
+    assert_eq!(finding_kinds(judge(failed).results.findings), [FindingKind::NotRecovered]);
 
     let dir = tempfile::tempdir().unwrap();
     let directory = RunDir::open(dir.path());
     std::fs::write(directory.remarks(), r#"{"broken": "n1 sent no JSON"}"#).unwrap();
     let judged = check::complete(judge(run.recovery.clone()), &directory, None).unwrap();
-    assert_eq!(finding_kinds(judged.results.findings()), [FindingKind::Protocol]);
+    assert_eq!(finding_kinds(judged.results.findings), [FindingKind::Protocol]);
 }
 
 #[test]

@@ -152,7 +152,7 @@ fn run(plan: &Plan, cluster: &mut ElectingCluster) -> (Vec<FaultSpan>, Option<St
     (
         run.faults(),
         missed_failover(&store, &judged.results, &judged.history, cluster.store.is_some())
-            .map(|(_, text)| text),
+            .map(|note| note.text),
     )
 }
 
@@ -273,7 +273,7 @@ fn chosen_times_and_the_times_of_stored_plans_stay() {
         let judged =
             judge_events(&plan, &run.events, run.recovery, &Scope::simulated(false)).unwrap();
         let warning = missed_failover(&Store(None), &judged.results, &judged.history, is_paced);
-        assert!(warning.unwrap().1.contains(remedy));
+        assert!(warning.unwrap().text.contains(remedy));
     }
 }
 

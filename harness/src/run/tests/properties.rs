@@ -86,7 +86,11 @@ impl ClusterBehaviour for RandomCluster {
 
     fn settled(&mut self, _: u64) -> Result<(), Unsettled> {
         let state = self.rng.random_range(0..3);
-        if self.fails() { Err(Unsettled { why: "not yet".into(), state }) } else { Ok(()) }
+        if self.fails() {
+            Err(Unsettled { why: "not yet".into(), state, ..Unsettled::default() })
+        } else {
+            Ok(())
+        }
     }
 
     fn is_live(&mut self) -> bool {

@@ -33,7 +33,11 @@ impl ClusterBehaviour for ConvergesAt {
         if now >= self.0 {
             return Ok(());
         }
-        Err(Unsettled { why: "n2 does not answer".into(), state: now / self.1 })
+        Err(Unsettled {
+            why: "n2 does not answer".into(),
+            state: now / self.1,
+            ..Unsettled::default()
+        })
     }
 }
 
@@ -64,7 +68,7 @@ fn recovery_without_progress_fails_after_30_seconds() {
         &mut ConvergesAt(u64::MAX, u64::MAX),
     );
     let missing = Some("n2 does not answer".to_owned());
-    assert_eq!(run.recovery, Recovery { took_ms: None, missing });
+    assert_eq!(run.recovery, Recovery { missing, ..Recovery::default() });
     assert!(
         (WORKLOAD_END + 30_000 * MS..WORKLOAD_END + 32_000 * MS).contains(&run.over),
         "{}",

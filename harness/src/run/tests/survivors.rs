@@ -38,7 +38,7 @@ impl ClusterBehaviour for Crashed {
     fn settled(&mut self, _: u64) -> Result<(), Unsettled> {
         match self.reason {
             "" => Ok(()),
-            why => Err(Unsettled { why: why.into(), state: 0 }),
+            why => Err(Unsettled { why: why.into(), state: 0, ..Unsettled::default() }),
         }
     }
 

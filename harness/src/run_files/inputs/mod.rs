@@ -70,6 +70,8 @@ pub struct Inputs {
     pub needs_working_directory: bool,
     /// The shell commands that the system runs, for display to someone who repeats the run.
     pub commands: Vec<String>,
+    /// A shell command that identifies the system's build, with the directory in which it runs.
+    pub version_command: Option<(String, PathBuf)>,
 }
 
 impl Inputs {

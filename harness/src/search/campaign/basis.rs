@@ -2,11 +2,13 @@
 //!
 //! `campaign.json` lists every basis that its directory has had, and each line of a log names its own.
 //! Superseding a run therefore changes no log, which another shard may be writing. A run counts again
-//! if its basis returns.
+//! if its basis returns, provided that the basis identifies the store's build.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+use tokio::process::Command;
 
+use rashomon_nemesis::internal::os::runner;
 use serde::{Deserialize, Serialize};
 
 use super::plan::{Part, Plan};
@@ -20,6 +22,22 @@ use crate::workload::name::WorkloadName;
 /// The name of this program among the inputs. It holds the checker and the built-in stores.
 const OWN_BINARY: &str = "the rashomon binary";
 
+/// The name of the output of a store's `version` command among the inputs.
+const VERSION: &str = "the output of `version`";
+/// The reason why runs are superseded although no input has changed.
+const UNIDENTIFIED: &str =
+    "no checksum identifies the store's build (a `version` command in its file can)";
+const VERSION_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Returns the checksum of what the `version` command among `inputs` prints, if it prints anything.
+fn version_checksum(inputs: &Inputs) -> Option<String> {
+    let (script, directory) = inputs.version_command.as_ref()?;
+    let mut command = Command::new("sh");
+    command.args(["-c", script]).current_dir(directory);
+    let output = runner::run_blocking(&mut command, VERSION_TIMEOUT).ok()?;
+    (!output.trim_ascii().is_empty()).then(|| short_checksum(&output))
+}
+
 /// Everything but the seed that decides the runs of one [`Part`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Basis {
@@ -30,7 +48,7 @@ pub struct Basis {
     /// The checksum of each file, and the value of each option that the part's command lacks.
     inputs: BTreeMap<String, String>,
     /// Whether the store may change although `inputs` do not.
-    pub(super) has_unseen_inputs: bool,
+    has_unseen_inputs: bool,
     /// Why these runs no longer count, if they do not.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) superseded: Option<String>,
@@ -45,9 +63,14 @@ impl Basis {
     ) -> Self {
         let mut basis = Basis::without_inputs(part);
         if let Some((store, workloads)) = store {
+            let inputs = Inputs::of(store, workloads);
             let is_complete;
-            (basis.inputs, is_complete) = Inputs::of(store, workloads).checksums();
+            (basis.inputs, is_complete) = inputs.checksums();
             basis.has_unseen_inputs = !is_complete || store.hosting() == Hosting::External;
+            if let Some(checksum) = version_checksum(&inputs) {
+                basis.inputs.insert(VERSION.into(), checksum);
+                basis.has_unseen_inputs = false;
+            }
         }
         basis.inputs.insert(OWN_BINARY.into(), own_checksum().into());
         basis.inputs.extend(
@@ -81,7 +104,10 @@ impl Basis {
             cell == earlier_cell
                 || is_in_both && (cell.store == earlier_cell.store || *name == OWN_BINARY)
         };
-        self.changed_inputs(earlier).find(is_shared).map(|name| format!("{name} changed"))
+        if let Some(name) = self.changed_inputs(earlier).find(is_shared) {
+            return Some(format!("{name} changed"));
+        }
+        (cell == earlier_cell).then(|| UNIDENTIFIED.into())
     }
 }
 
@@ -96,19 +122,28 @@ pub(super) struct PlanFile {
 
 impl PlanFile {
     /// Returns the file for `plan`, whose parts have the `current` bases, in a directory that has had
-    /// the `earlier` ones.
-    pub(super) fn new(plan: &Plan, mut current: Vec<Basis>, mut earlier: Vec<Basis>) -> Self {
+    /// the `earlier` ones. This shard could reuse runs of the `reusable` cells.
+    pub(super) fn new(
+        plan: &Plan,
+        mut current: Vec<Basis>,
+        mut earlier: Vec<Basis>,
+        reusable: &BTreeSet<&Cell>,
+    ) -> Self {
         for basis in &mut current {
             // A resumed hunt always makes new runs, and may never repeat an earlier finding. So it
             // keeps the runs that have no checksums.
             let is_same = |old: &Basis| {
                 let is_adopted = old.inputs.is_empty() && old.part.cell.is_hunt();
-                old.part == basis.part && (old.inputs == basis.inputs || is_adopted)
+                // Shards that share the directory keep one basis, until one of them comes again.
+                let is_identified = !basis.has_unseen_inputs
+                    || old.superseded.is_none() && !reusable.contains(&old.part.cell);
+                old.part == basis.part
+                    && (old.inputs == basis.inputs && is_identified || is_adopted)
             };
             let same = earlier.iter().position(is_same).map(|index| earlier.remove(index));
-            let text = format!("{:?}", (&basis.part.command, &basis.inputs));
+            let generation = basis.has_unseen_inputs.then_some(earlier.len());
+            let text = format!("{:?}", (&basis.part.command, &basis.inputs, generation));
             basis.id = same.map_or_else(|| short_checksum(text.as_bytes()), |old| old.id);
-            basis.has_unseen_inputs |= basis.id.is_empty();
         }
         for old in earlier.iter_mut().filter(|old| old.superseded.is_none()) {
             old.superseded = current.iter().find_map(|basis| basis.why_supersedes(old));

@@ -8,6 +8,7 @@ use super::log::{LogError, read_logs, read_plan_file};
 use super::plan::{Plan, Shard};
 use super::summary::runs_of_shard;
 use super::tally::Warning;
+use crate::results::note::{Note, NoteKind};
 use crate::search::campaign::plan::Part;
 use crate::search::triage::record::{Ending, Record};
 use crate::text::figures::many;
@@ -69,14 +70,6 @@ impl EarlierRuns {
                 ));
             }
         }
-        let bases = reused.iter().flatten().filter_map(|run| self.file.basis_of(&run.cell));
-        let doubtful = bases.filter(|basis| basis.has_unseen_inputs);
-        for store in doubtful.map(|basis| basis.part.cell.system()).collect::<BTreeSet<_>>() {
-            notes.push(format!(
-                "warning: cannot tell whether the reused runs tested this version of {store}; if it \
-                 has changed, choose another directory with --out"
-            ));
-        }
         notes
     }
 
@@ -100,7 +93,11 @@ impl EarlierRuns {
             let (state, first) = &group[0];
             let text =
                 format!("an earlier violation of {} {state}: {}", first.cell.system(), first.why);
-            Warning { text, seed: first.seed, runs: group.len() as u64 }
+            Warning {
+                note: Note::new(NoteKind::Uncounted, text),
+                seed: first.seed,
+                runs: group.len() as u64,
+            }
         };
         groups.map(describe).collect()
     }

@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 
 use super::basis::{Basis, PlanFile};
 use super::plan::{Plan, Shard};
+use super::summary::runs_of_shard;
 use crate::migrate::{self, FormatNumber};
 use crate::run_files::run_dir::create_output_directory;
 use crate::run_files::version::Versioned;
@@ -139,7 +140,9 @@ impl Log {
         }
         truncate_torn_line(&mut file).map_err(io_error(&path))?;
         let earlier = stored.as_ref().map_or(Vec::new(), |stored| stored.bases.clone());
-        let plan_file = PlanFile::new(plan, bases, earlier);
+        let records: Vec<Record> = if has_plan { current_lines(directory)? } else { Vec::new() };
+        let reusable = runs_of_shard(plan, shard, &records).into_iter().map(|run| &run.cell);
+        let plan_file = PlanFile::new(plan, bases, earlier, &reusable.collect());
         // This shard is about to get new records, and no shard has completed other parts or inputs.
         let has_changed = stored.is_some_and(|stored| {
             (&stored.bases, &stored.plan.parts) != (&plan_file.bases, &plan.parts)

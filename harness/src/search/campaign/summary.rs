@@ -2,6 +2,7 @@
 
 use std::borrow::Borrow;
 use std::collections::BTreeMap;
+use std::num::NonZero;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
@@ -61,6 +62,9 @@ pub struct Row {
     /// Number of runs with each outcome.
     #[serde(flatten)]
     pub counts: Counts,
+    /// Number of the valid runs that have a known issue.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub known: Option<NonZero<u64>>,
 }
 
 /// A run that represents a group of runs with the same problem.
@@ -194,7 +198,8 @@ impl Summary {
 
     fn from_records(plan: &Plan, shard: Shard, runs: &BTreeMap<Slot, &Record>) -> Self {
         let planned: Vec<u64> = plan.runs_by_cell(shard).collect();
-        let row = |part: &Part| Row { cell: part.cell.clone(), counts: Counts::default() };
+        let row =
+            |part: &Part| Row { cell: part.cell.clone(), counts: Counts::default(), known: None };
         let mut cells: Vec<Row> = plan.parts.iter().map(row).collect();
         let mut counts = Counts::default();
         for (slot, record) in runs {

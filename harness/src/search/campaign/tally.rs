@@ -7,7 +7,7 @@ use std::num::NonZero;
 use serde::{Deserialize, Serialize};
 
 use super::summary::Example;
-use crate::facts::notes;
+use crate::results::note::{Note, NoteKind};
 use crate::search::triage::evidence::Evidence;
 use crate::search::triage::groups::Run;
 use crate::search::triage::measures::Measures;
@@ -82,8 +82,9 @@ impl Tested {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Warning {
-    /// The warning of the first run.
-    pub text: String,
+    /// The note of the first run.
+    #[serde(flatten)]
+    pub note: Note,
     /// The seed of the first run.
     pub seed: u64,
     /// Number of runs with this kind of warning.
@@ -111,15 +112,17 @@ impl Tally {
             Ending::Unknown => _ = self.first_undecided.get_or_insert_with(|| Example::of(record)),
             Ending::Violation | Ending::Infrastructure | Ending::Bug => {}
         }
-        let mut seen = Vec::new();
-        for text in evidence.map_or(&[][..], Evidence::warnings) {
-            let warning = notes::Warning::read(text);
+        let notes = evidence.map_or(&[][..], Evidence::warnings);
+        for (index, note) in notes.iter().enumerate() {
             // A hunt or a walk gives each run more faults than it has time for.
-            let is_expected = record.cell.is_hunt() && warning.is_about_schedule()
-                || record.cell.faults == Cell::WALK && warning.is_about_unused_faults();
-            if !is_expected && !seen.contains(&warning.topic()) {
-                seen.push(warning.topic());
-                self.add_warning(Warning { text: text.clone(), seed: record.seed, runs: 1 });
+            let is_expected = match note.kind {
+                NoteKind::UnusedFaults => record.cell.is_hunt() || record.cell.faults == Cell::WALK,
+                NoteKind::MissedFailover => record.cell.is_hunt(),
+                _ => false,
+            };
+            let is_repeated = notes[..index].iter().any(|earlier| earlier.repeats(note));
+            if !is_expected && !is_repeated {
+                self.add_warning(Warning { note: note.clone(), seed: record.seed, runs: 1 });
             }
         }
     }
@@ -141,9 +144,7 @@ impl Tally {
     }
 
     fn add_warning(&mut self, warning: Warning) {
-        let topic = notes::Warning::read(&warning.text).topic();
-        let is_same = |listed: &&mut Warning| notes::Warning::read(&listed.text).topic() == topic;
-        match self.warnings.iter_mut().find(is_same) {
+        match self.warnings.iter_mut().find(|listed| listed.note.repeats(&warning.note)) {
             Some(listed) => listed.runs += warning.runs,
             None => self.warnings.push(warning),
         }
@@ -160,7 +161,12 @@ mod tests {
         let cell =
             Cell { store: "raft".into(), bug: None, workload: "set".into(), faults: faults.into() };
         let mut evidence = Evidence::default();
-        evidence.measures_mut().warnings = warnings.iter().map(|text| (*text).to_owned()).collect();
+        let note = |text: &&str| match &text[..4] {
+            "most" => Note::new(NoteKind::Unavailable, *text),
+            "thes" => Note::new(NoteKind::UnusedFaults, *text),
+            name => Note::setup(name, *text),
+        };
+        evidence.measures_mut().warnings = warnings.iter().map(note).collect();
         let record = Record::new(&cell, seed, ending, String::new(), String::new());
         Line { record, evidence: Some(evidence) }
     }
@@ -180,7 +186,7 @@ mod tests {
         lines[2].record.untested = true;
         let whole = tally(&lines);
         let warnings =
-            whole.warnings.iter().map(|warning| (&*warning.text, warning.seed, warning.runs));
+            whole.warnings.iter().map(|warning| (&*warning.note.text, warning.seed, warning.runs));
         assert_eq!(
             Vec::from_iter(warnings),
             [("most failed: 3 of 9", 1, 3), ("late by 432 ms", 2, 2)]
@@ -200,6 +206,9 @@ mod tests {
         let unused = "these faults never took effect, so they were not tested: kill";
         let mut lines = [0, 1].map(|_| line(Cell::HUNT, 1, Ending::Valid, &[unused, "slow"]));
         lines[1].record.round = 1;
-        assert_eq!(tally(&lines).warnings, [Warning { text: "slow".into(), seed: 1, runs: 1 }]);
+        assert_eq!(
+            tally(&lines).warnings,
+            [Warning { note: Note::setup("slow", "slow"), seed: 1, runs: 1 }]
+        );
     }
 }

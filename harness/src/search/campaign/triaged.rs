@@ -2,6 +2,7 @@
 //! each run's [`Record`](crate::search::triage::record::Record), and cannot gain fields.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::num::NonZero;
 
 use serde::Serialize;
 
@@ -123,6 +124,10 @@ impl Triaged {
         let associations = associations_of(&groups, runs);
         let findings;
         (summary.kinds, findings) = groups.into_iter().zip(associations).map(describe).unzip();
+        for row in &mut summary.cells {
+            let own = runs.iter().filter(|run| run.record.cell == row.cell);
+            row.known = NonZero::new(own.filter(|run| run.has_only_known_issues()).count() as u64);
+        }
         // A hunt's reruns are not among its runs, but their violations count.
         if !summary.kinds.is_empty() {
             summary.verdict = Ending::Violation;

@@ -191,7 +191,7 @@ impl Hierarchy {
     fn add_results(&mut self, results: &Results, contention: Option<&Results>, vacuous: &[&str]) {
         if self.0.is_empty() {
             let entry = |row: &Row| GuaranteeSummary::new(row.guarantee.clone(), row.given);
-            self.0 = results.checked_guarantees().map(entry).collect();
+            self.0 = results.guarantees.iter().map(entry).collect();
         }
         let strongest = results.guarantees.iter().find(|row| row.guarantee == LINEARIZABLE);
         let is_linearizable =

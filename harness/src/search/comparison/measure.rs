@@ -14,7 +14,7 @@ use rashomon_nemesis::Node;
 
 use super::anomalies::is_acknowledged_write;
 use super::sides::{RecordedFault, side_of};
-use crate::facts::is_mismatch;
+use crate::operation::mismatch::is_mismatch;
 use crate::run::fault_log::FaultSpan;
 use crate::run::final_readers::FINAL_READERS;
 use crate::run::recovery::Recovery;
@@ -392,7 +392,7 @@ mod tests {
         let recording = read_bytes(text.as_bytes(), "a test", None).expect("it is a history");
         let history = History::from_events(&recording.events).expect("well-formed events");
         let faults = [span("cut n1 | n2, n3", 10_000_000, 20_000_000)];
-        let recovery = Recovery { took_ms: Some(7), missing: None };
+        let recovery = Recovery { took_ms: Some(7), ..Recovery::default() };
         let script: Script = "at 1ms client 0 write x 1\nat 11ms client 0 write x 2\n\
              at 11ms client 1 write x 3\nat 14ms client 2 read x\nat 16ms client 0 read x\n\
              at 21ms client 1 cas x 2 4\nat 23ms client 3 read x"

@@ -56,6 +56,9 @@ pub struct Comparison {
     /// The stores that were to be compared, but have no results.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub missing_stores: Vec<String>,
+    /// The stores whose contention run was stopped, or ended without a verdict.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub missing_contention: Vec<String>,
     /// The results of each store, in command-line order.
     pub standings: Vec<StoreSummary>,
     /// Summary sentences: one entry per store.
@@ -83,8 +86,17 @@ impl Comparison {
         }
         let sentences = tradeoff::sentences(&standings, manner);
         let (schema, digest) = (Self::SCHEMA, plan.digest());
-        let missing_stores = Vec::new();
-        Comparison { schema, manner, plan, digest, reproduce, missing_stores, standings, sentences }
+        Comparison {
+            schema,
+            manner,
+            plan,
+            digest,
+            reproduce,
+            missing_stores: Vec::new(),
+            missing_contention: Vec::new(),
+            standings,
+            sentences,
+        }
     }
 
     /// Returns the worst verdict of any store, which is at least UNKNOWN if runs are missing.
@@ -102,6 +114,9 @@ impl Comparison {
             if finished < planned {
                 gaps.push(format!("{} has {finished} of {planned} runs", store.label));
             }
+        }
+        for store in &self.missing_contention {
+            gaps.push(format!("{store} lacks a contention run"));
         }
         (!gaps.is_empty()).then(|| format!("the comparison is unfinished: {}", gaps.join(", ")))
     }

@@ -114,6 +114,7 @@ pub(super) mod tests {
             took_effect: true,
             took_effect_ns: None,
             observed: String::new(),
+            observation: None,
             unscheduled: false,
         }
     }

@@ -426,7 +426,7 @@ impl StoreSummary {
 
     fn record_verdict(&mut self, results: &Results) {
         let untested: Vec<Row> =
-            results.checked_guarantees().filter(|row| row.tested == Some(0)).cloned().collect();
+            results.guarantees.iter().filter(|row| row.tested == Some(0)).cloned().collect();
         if self.runs.is_empty() {
             self.untested = untested;
         } else {

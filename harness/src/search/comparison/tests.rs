@@ -14,6 +14,7 @@ use super::warnings::Figures;
 use crate::judge::Judged;
 use crate::judge::check::{Scope, complete, judge_events};
 use crate::judge::machine_delay::MachineDelay;
+use crate::results::note::Note;
 use crate::run::fault_log::FaultSpan;
 use crate::run::probe::log::{Delays, Ending, Sample};
 use crate::run::recovery::Recovery;
@@ -32,7 +33,7 @@ fn run(shared: &SharedPlan, seed: u64) -> Judged {
     plan.nodes = shared.nodes;
     let mut events = test_store::events(shared.workload, 60, false, seed);
     events.iter_mut().for_each(|event| event.node = None);
-    let recovery = Recovery { took_ms: Some(1), missing: None };
+    let recovery = Recovery { took_ms: Some(1), ..Recovery::default() };
     let mut judged = judge_events(&plan, &events, recovery, &Scope::simulated(false)).unwrap();
     assert_ne!(judged.results.verdict, VerdictKind::Violation, "{}", judged.results.why);
     judged.results.coverage.faults.push(FaultSpan {
@@ -46,6 +47,7 @@ fn run(shared: &SharedPlan, seed: u64) -> Judged {
         took_effect: true,
         took_effect_ns: None,
         observed: String::new(),
+        observation: None,
         unscheduled: false,
     });
     judged
@@ -91,7 +93,8 @@ fn a_stored_delay_becomes_a_warning_beside_the_figures_and_changes_no_verdict() 
     let mut summary = StoreSummary::new(&candidate(), shared.workload);
     for (seed, delay_ns) in [(1, 100_000), (2, 80_000_000), (3, 1_500_000_000)] {
         let mut contention = delayed_run(seed, 900_000_000);
-        contention.results.add_warning(&format!("a client crashed ({seed} times): exit code 1"));
+        let text = format!("a client crashed ({seed} times): exit code 1");
+        contention.results.notes.push(Note::setup("a client crashed", text));
         let measured = MeasuredRun::new(delayed_run(seed, delay_ns));
         summary.add_with_contention(measured, Some(&contention));
     }

@@ -2,8 +2,8 @@
 
 use serde::Serialize;
 
-use crate::facts::notes::{self, WarningKind};
 use crate::results::Results;
+use crate::results::note::{Note, NoteKind};
 
 /// A group of a store's figures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -32,6 +32,9 @@ pub struct Warning {
     pub seeds: Vec<u64>,
     /// Whether it comes from contention runs.
     pub under_contention: bool,
+    /// The note of the first run that had it.
+    #[serde(skip)]
+    note: Option<Note>,
 }
 
 impl Warning {
@@ -46,6 +49,7 @@ impl Warning {
             affects: vec![Figures::Availability, Figures::Latency],
             seeds: Vec::new(),
             under_contention: false,
+            note: None,
         }
     }
 }
@@ -57,47 +61,42 @@ pub(super) fn add_warnings(
     contention: Option<&Results>,
 ) {
     let seed = measured.plan.seed;
-    let of_run = |results| Results::verdict_warnings(results).map(notes::Warning::read);
-    for warning in of_run(measured) {
-        add_warning(warnings, warning, seed, false);
+    let distorts = |note: &&Note| note.is_warning() || note.kind == NoteKind::BusyMachine;
+    for note in measured.notes.iter().filter(distorts) {
+        add_warning(warnings, note, seed, false);
     }
-    for warning in contention.into_iter().flat_map(of_run) {
-        let is_repeated = of_run(measured).any(|known| known.repeats(warning));
-        // No figure of time comes from a contention run.
-        if !is_repeated && warning.kind != Some(WarningKind::BusyMachine) {
-            add_warning(warnings, warning, seed, true);
+    // No figure of time comes from a contention run, so a busy machine does not matter there.
+    for note in contention.iter().flat_map(|run| &run.notes).filter(|note| note.is_warning()) {
+        if !measured.notes.iter().any(|known| known.repeats(note)) {
+            add_warning(warnings, note, seed, true);
         }
     }
 }
 
-fn add_warning(
-    warnings: &mut Vec<Warning>,
-    warning: notes::Warning<'_>,
-    seed: u64,
-    under_contention: bool,
-) {
+fn add_warning(warnings: &mut Vec<Warning>, note: &Note, seed: u64, under_contention: bool) {
     let is_same = |known: &&mut Warning| {
         known.under_contention == under_contention
-            && notes::Warning::read(&known.message).repeats(warning)
+            && known.note.as_ref().is_some_and(|first| first.repeats(note))
     };
     match warnings.iter_mut().find(is_same) {
         Some(known) if known.seeds.last() == Some(&seed) => {}
         Some(known) => known.seeds.push(seed),
         None => warnings.push(Warning {
-            message: warning.text.to_owned(),
-            affects: affected_figures(warning.kind, under_contention),
+            message: note.text.clone(),
+            affects: affected_figures(note.kind, under_contention),
             seeds: vec![seed],
             under_contention,
+            note: Some(note.clone()),
         }),
     }
 }
 
-fn affected_figures(kind: Option<WarningKind>, under_contention: bool) -> Vec<Figures> {
+fn affected_figures(kind: NoteKind, under_contention: bool) -> Vec<Figures> {
     use Figures::{Availability, Consistency, Latency};
     match kind {
         _ if under_contention => vec![Consistency],
-        Some(WarningKind::BusyMachine) => vec![Availability, Latency],
-        Some(WarningKind::Unavailable) => vec![Consistency, Availability, Latency],
+        NoteKind::BusyMachine => vec![Availability, Latency],
+        NoteKind::Unavailable => vec![Consistency, Availability, Latency],
         // The store did not get all the operations or faults that the others got.
         _ => vec![Consistency, Availability],
     }

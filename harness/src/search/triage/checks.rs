@@ -62,7 +62,7 @@ pub(super) fn doubt(results: &Results, violations: &[Violation]) -> Option<Findi
         None => finding.kind.verdict() == VerdictKind::Unknown,
     };
     let finding =
-        results.findings().into_iter().find(|finding| !finding.waived && is_open(finding))?;
+        results.findings.clone().into_iter().find(|finding| !finding.waived && is_open(finding))?;
     Some(Finding::new(finding.kind, finding.message))
 }
 

@@ -3,7 +3,6 @@
 use std::borrow::Borrow;
 use std::time::Duration;
 
-use rashomon_checker::internal::history::event::Event;
 use rashomon_checker::internal::history::read::read_file;
 use rashomon_checker::internal::verdict::counterexample::Counterexample;
 use rashomon_checker::internal::verdict::finding::{Finding, FindingKind, Findings};
@@ -17,7 +16,6 @@ use super::measures::Measures;
 use super::node_logs::{self, Ordinary};
 use super::record::{Ending, Record};
 use super::simulation::Simulation;
-use crate::facts::findings::stated_time;
 use crate::judge::Judged;
 use crate::judge::caveat::Caveat;
 use crate::judge::check::{Scope, judge_events};
@@ -28,7 +26,6 @@ use crate::logs::fatal::is_fatal_line;
 use crate::logs::templates::{self, Hash};
 use crate::plan::store_name::as_given;
 use crate::results::Results;
-use crate::run::machine;
 use crate::run_files::run_dir::RunDir;
 use crate::workload::commands::executions::Executions;
 
@@ -86,7 +83,7 @@ pub struct Evidence {
 impl Evidence {
     /// Extracts the violations and faults from the `results` of a run with `history`.
     pub fn of(results: &Results, history: Option<&History>) -> Self {
-        let violations = Violation::all(results, history);
+        let violations = Violation::all(results);
         Evidence {
             store: as_given(&results.plan.store).to_owned(),
             workload: results.plan.workload.name.to_owned(),
@@ -128,11 +125,11 @@ impl Evidence {
         let Some(mut events) = recording.map(|it| it.events) else {
             let measures = Some(Measures::of_run(results, run));
             let mut evidence = Evidence { measures, ..Self::of(results, None) };
-            evidence.add_times(&[]);
+            evidence.add_times(results);
             return evidence;
         };
         let mut evidence = Self::of(results, History::from_events(&events).ok().as_ref());
-        evidence.add_times(&events);
+        evidence.add_times(results);
         let is_stale = |it: &Violation| {
             it.signature.guarantee == LINEARIZABLE && it.symptom() == symptoms::STALE_READ
         };
@@ -157,17 +154,12 @@ impl Evidence {
         evidence
     }
 
-    /// Dates each violation that no operations prove, by the one of `events` that records it, or
-    /// else by its description. Simulated runs never get here, so their minimising is unaffected.
-    fn add_times(&mut self, events: &[Event]) {
-        let recorded = Vec::from_iter(
-            events.iter().filter_map(|event| Finding::of_event(event).zip(event.time)),
-        );
+    /// Dates each violation that no operations prove, by its finding in `results`. Simulated runs
+    /// never get here, so their minimising is unaffected.
+    fn add_times(&mut self, results: &Results) {
         for violation in self.violations.iter_mut().filter(|violation| violation.at_ns.is_none()) {
-            let own = recorded.iter().find(|(finding, _)| finding.message == violation.why);
-            violation.at_ns = own
-                .map(|(_, time)| *time)
-                .or_else(|| stated_time(&violation.why).map(machine::nanoseconds));
+            let own = results.findings.iter().find(|finding| finding.message == violation.why);
+            violation.at_ns = own.and_then(|finding| finding.time_ns);
         }
     }
 

@@ -42,6 +42,15 @@ pub struct Run<'a> {
     pub needs: Option<&'a BTreeSet<String>>,
 }
 
+impl Run<'_> {
+    /// Returns whether this run is valid only because its violations are known issues.
+    pub(crate) fn has_only_known_issues(&self) -> bool {
+        self.record.ending == Ending::Valid
+            && !self.record.is_rerun()
+            && self.evidence.is_some_and(Evidence::has_known_issue)
+    }
+}
+
 /// The runs that show one bug.
 #[derive(Clone, Debug)]
 pub struct Group {
@@ -112,7 +121,7 @@ pub fn group(runs: &[Run<'_>]) -> Vec<Group> {
     let baseline = Baseline::of(runs);
     let mut clusters = Vec::new();
     // Only the last lines of a process say why it exited, and those have been tried as its key.
-    let exits = Vec::from_iter(rest.extract_if(.., |failure| failure.worst().exit().is_some()));
+    let exits = Vec::from_iter(rest.extract_if(.., |failure| failure.worst().exit.is_some()));
     while let Some((line, members)) = baseline.best_template(&rest) {
         rest.retain(|it| !members.iter().any(|member| member.index == it.index));
         clusters.push(Cluster::of(Basis::Line(line), &members));

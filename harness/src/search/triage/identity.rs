@@ -130,7 +130,7 @@ impl Identity {
             has_doubtful_line,
             lacks_frames: top_frames.len() > 1 || top_frames.contains(&None),
             has_several_forms: forms.len() > 1 || !members.iter().all(has_own_line),
-            is_during_stop: members.iter().all(|member| member.worst().is_during_stop()),
+            is_during_stop: members.iter().all(|member| member.worst().during_stop),
             store: members[0].evidence.store_name().to_owned(),
             settings: &settings.reduce(|one, other| &one & &other).unwrap_or_default()
                 & &members.iter().flat_map(|it| it.evidence.fixed_settings()).collect(),

@@ -12,10 +12,10 @@ use rashomon_nemesis::{FaultKind, FaultKinds};
 use serde::{Deserialize, Serialize};
 
 use super::evidence::Evidence;
-use crate::facts::notes::NoteKind;
 use crate::judge::fault_kinds;
 use crate::judge::warnings::Outage;
 use crate::results::Results;
+use crate::results::note::Note;
 use crate::results::statistics::Latency;
 use crate::run_files::run_dir::RunDir;
 
@@ -53,7 +53,7 @@ pub struct Measures {
     pub supported: Option<FaultKinds>,
     /// The warnings and notes that limit what the run's verdict shows.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Note>,
 }
 
 /// The number of faults of one kind. It is stored as `[injected, effective]`.
@@ -83,21 +83,19 @@ impl Measures {
     pub(super) fn of(results: &Results, history: Option<&History>) -> Self {
         let history = history.filter(|history| history.len() >= results.totals()[0]);
         let outage = history.and_then(|history| Outage::of(results, history));
-        let shorten = |warning: &str| warning.chars().take(WARNING_LENGTH_MAX).collect();
+        let shorten = |note: &Note| Note {
+            text: note.text.chars().take(WARNING_LENGTH_MAX).collect(),
+            ..note.clone()
+        };
         let claimed = results.guarantees.iter().filter(|row| row.given);
-        let caveats = results.notes().filter(|note| note.kind == NoteKind::Caveat);
+        let warnings = results.notes.iter().filter(|note| note.kind.is_summarised());
         let mut measures = Measures {
             checked: Vec::from_iter(claimed.map(|row| &*row.guarantee)).join(","),
             nodes: Some(results.plan.nodes),
             available_permille: outage.and_then(available_permille),
             new_leaders: results.coverage.new_leaders(results.plan.time_limit()),
             latency: history.and_then(latency),
-            warnings: results
-                .verdict_warnings()
-                .chain(caveats.map(|note| note.text))
-                .take(WARNINGS_MAX)
-                .map(shorten)
-                .collect(),
+            warnings: warnings.take(WARNINGS_MAX).map(shorten).collect(),
             ..Measures::default()
         };
         for fault in results.coverage.actual_faults() {
@@ -171,7 +169,7 @@ impl Evidence {
     }
 
     /// Returns the warnings that limit what the run's verdict shows.
-    pub(crate) fn warnings(&self) -> &[String] {
+    pub(crate) fn warnings(&self) -> &[Note] {
         self.measures.as_ref().map_or(&[], |measures| &measures.warnings)
     }
 }

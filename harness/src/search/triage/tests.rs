@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 
 use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
+use rashomon_checker::internal::verdict::process_exit::ProcessExit;
 
 use super::record::{Cell, Ending, Record};
 use super::*;
@@ -22,7 +23,7 @@ use crate::search::triage::simulation::{Breach, Simulation};
 use crate::search::triage::waived::Leftovers;
 
 /// One violation of each kind that a known issue must tell apart.
-const SYMPTOMS: [&str; 11] = [
+const SYMPTOMS: [&str; 12] = [
     "status-7",
     "signal-11",
     "stale",
@@ -31,6 +32,7 @@ const SYMPTOMS: [&str; 11] = [
     "duplicate",
     "skew",
     "outage",
+    "disagreement",
     "panic: journal slot 7 overflow",
     "panic: index checksum is wrong",
     "[FTL] cannot open \"/data/n1/meta\": bad magic",
@@ -44,6 +46,13 @@ pub(crate) fn violation(name: &str) -> Violation {
             name,
         )
     };
+    let unrecovered =
+        |cause| Violation::of_finding(&Finding::new(FindingKind::NotRecovered, name).named(cause));
+    let crash = |message: &str, exit| {
+        let mut finding = Finding::new(FindingKind::Crash, message);
+        finding.exit = Some(exit);
+        Violation::of_finding(&finding)
+    };
     match name {
         "stale" => anomaly("linearizable", "stale-read"),
         "unordered" => anomaly("linearizable", "no-order"),
@@ -52,15 +61,11 @@ pub(crate) fn violation(name: &str) -> Violation {
         "duplicate" => anomaly("no-duplicates", "no-duplicates"),
         "skew" => anomaly("serializable", "write skew (G2-item)"),
         "expired" => anomaly("no-early-expiry", "no-early-expiry"),
-        "outage" => Violation::of_finding(&Finding::new(FindingKind::NotRecovered, name)),
-        "status-7" | "signal-11" => {
-            let message = format!("at 2.5 s, n1 ended with {}", name.replace('-', " "));
-            Violation::of_finding(&Finding::new(FindingKind::Crash, message))
-        }
-        log => {
-            let message = format!("n1 exited with status 2\n{log}");
-            Violation::of_finding(&Finding::new(FindingKind::Crash, message))
-        }
+        "outage" => unrecovered("node-unavailable"),
+        "disagreement" => unrecovered("nodes-disagree"),
+        "status-7" => crash("at 2.5 s, n1 ended with status 7", ProcessExit::Status(7)),
+        "signal-11" => crash("at 2.5 s, n1 ended with signal 11", ProcessExit::Signal(11)),
+        log => crash(&format!("n1 exited with status 2\n{log}"), ProcessExit::Status(2)),
     }
 }
 

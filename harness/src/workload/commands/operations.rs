@@ -60,6 +60,11 @@ impl WritingHabits {
 }
 
 impl CommandOperations {
+    /// Returns whether no command has written anything.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.total_bytes == 0 && self.problem.is_none()
+    }
+
     /// Notes that the file of the command `name` has grown to `size` bytes. `is_in_operation` says
     /// whether it ends in an invocation, and is updated.
     pub(crate) fn on_growth(

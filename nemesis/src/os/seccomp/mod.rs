@@ -4,15 +4,18 @@
 #![allow(unsafe_code)]
 
 pub(crate) mod bpf;
+pub(crate) mod caller;
 
 use std::io;
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
 use std::os::unix::process::CommandExt;
 use std::process::Command;
-use std::sync::LazyLock;
+use std::sync::{LazyLock, mpsc};
 
 use libc::{c_long, seccomp_notif, seccomp_notif_resp, sock_filter, sock_fprog};
 use rustix::io::Errno;
+
+use super::child::on_thread;
 
 /// Applies `filter` to the calling thread and its future children. Returns the kernel's result.
 pub(crate) fn install(filter: &[sock_filter], flags: libc::c_ulong) -> io::Result<c_long> {
@@ -44,6 +47,31 @@ pub(crate) fn install_with_listener(filter: &[sock_filter]) -> io::Result<OwnedF
         .or_else(|_| install(filter, flags))?;
     // SAFETY: the descriptor is new, so nothing else owns it.
     Ok(unsafe { OwnedFd::from_raw_fd(number as i32) })
+}
+
+/// Calls `run` on a thread whose calls, and those of its children, pass through `filter`. Another
+/// thread passes each reported call to `answer`, with the listener on which it must reply.
+pub(crate) fn run_with_listener<T: Send>(
+    filter: &[sock_filter],
+    mut answer: impl FnMut(&OwnedFd, &seccomp_notif) + Send + 'static,
+    run: impl FnOnce() -> T + Send,
+) -> io::Result<T> {
+    let (sender, receiver) = mpsc::channel::<OwnedFd>();
+    // Start this thread first, so that it does not inherit the filter.
+    std::thread::Builder::new().name("sockets".into()).spawn(move || {
+        block_signals();
+        let Ok(listener) = receiver.recv() else { return };
+        while wait_for_call(Some(&listener), None) {
+            if let Some(call) = receive(&listener) {
+                answer(&listener, &call);
+            }
+        }
+    })?;
+    on_thread(move || {
+        rustix::thread::set_no_new_privs(true)?;
+        sender.send(install_with_listener(filter)?).map_err(|_| io::ErrorKind::BrokenPipe)?;
+        Ok(run())
+    })
 }
 
 /// Returns the reason why the system calls of nodes cannot be watched here, if there is one. For

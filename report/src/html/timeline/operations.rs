@@ -14,6 +14,7 @@ use rashomon_checker::internal::verdict::counterexample::{
     Counterexample as Finding, OperationLine,
 };
 use rashomon_checker::internal::verdict::guarantees::{LINEARIZABLE, Row, Status};
+use rashomon_harness::internal::results::note::Note;
 use rashomon_harness::internal::workload::commands::executions::Executions;
 use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
@@ -127,9 +128,9 @@ impl Operations {
         }
     }
 
-    /// Returns the figures in the stored results of the operations' run, if it has any.
-    pub(crate) fn stored_figures(&self) -> Option<Vec<String>> {
-        Some(Results::read(self.directory.as_ref()?).ok()??.figures)
+    /// Returns the notes in the stored results of the operations' run, if it has any.
+    pub(crate) fn stored_notes(&self) -> Option<Vec<Note>> {
+        Some(Results::read(self.directory.as_ref()?).ok()??.notes)
     }
 
     pub(crate) fn executions(&self) -> &[ExecutionBar] {

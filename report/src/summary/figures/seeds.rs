@@ -241,7 +241,7 @@ impl Description {
             permille: measures.and_then(|measures| measures.available_permille),
             latency: latency.map(|latency| [latency.p50_ns / 1_000, latency.p99_ns / 1_000]),
             faults: replace_unsafe_chars(&Vec::from_iter(effective).join(", ")),
-            warnings: warnings.map(|warning| replace_unsafe_chars(&short(warning))).collect(),
+            warnings: warnings.map(|warning| replace_unsafe_chars(&short(&warning.text))).collect(),
         }
     }
 }

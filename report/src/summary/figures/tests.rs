@@ -171,7 +171,8 @@ fn text_from_runs_stays_text() {
     let hostile = "</script><img src=x>\"";
     let plan = plan(&[hostile], 2);
     let mut measures = typical_measures();
-    (measures["faults"][hostile], measures["warnings"]) = (json!([1, 0]), json!([hostile]));
+    (measures["faults"][hostile], measures["warnings"]) =
+        (json!([1, 0]), json!([{ "text": hostile }]));
     let mut lines = valid_runs(&plan, &measures);
     (lines[0].record.why, lines[0].record.command) = (hostile.into(), hostile.into());
     let page = page(&plan, &lines);

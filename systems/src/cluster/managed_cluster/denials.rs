@@ -128,11 +128,8 @@ impl DeniedWrites {
         first.map(|message| Finding::new(FindingKind::RunFailed, message))
     }
 
-    /// Returns whether `finding` accuses a node that was denied a write before.
-    pub(super) fn may_have_caused(&self, finding: &Finding) -> bool {
-        let is_accused = |log: &WatchedLog| finding.message.starts_with(&format!("{} ", log.node));
-        let logs = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        finding.kind != FindingKind::RunFailed
-            && logs.iter().any(|log| log.has_denial && is_accused(log))
+    /// Returns whether any node was denied a write.
+    pub(super) fn has_any(&self) -> bool {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).iter().any(|log| log.has_denial)
     }
 }

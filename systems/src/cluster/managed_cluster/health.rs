@@ -290,7 +290,7 @@ impl ManagedCluster {
         let required = &self.health.state().required_at_end() - &excused;
         self.start_health_checks(|node| required.contains(&node));
         let unsettled = |node: Node, why: String| {
-            Err(monitor.explain(&[node].into(), Unsettled { why, state: 0 }))
+            Err(monitor.explain(&[node].into(), Unsettled { why, ..Unsettled::default() }))
         };
         if let Some(RestartLoop { node, .. }) = monitor.restart_loops().into_iter().next() {
             return unsettled(node, format!("{node} has not stayed up since its last restart"));

@@ -25,9 +25,11 @@ use std::time::{Duration, Instant};
 use futures_util::future::join_all;
 use rashomon_checker::consistency::Clocks;
 use rashomon_checker::internal::verdict::finding::Finding;
+use rashomon_checker::internal::verdict::finding::FindingKind;
 use rashomon_checker::verdict::Guarantees;
 use rashomon_harness::internal::client::{ClusterHandle, Endpoint, Endpoints};
 use rashomon_harness::internal::judge::caveat::Caveat;
+use rashomon_harness::internal::results::note::Note;
 use rashomon_harness::internal::results::remarks::Remarks;
 use rashomon_harness::internal::run::orders::{Member, Reply, Task};
 use rashomon_harness::internal::run_files::node_data;
@@ -35,6 +37,7 @@ use rashomon_harness::internal::run_files::redaction::masked::Masked;
 use rashomon_harness::internal::system::cluster_state::Membership;
 use rashomon_harness::internal::system::cluster_state::Survivors;
 use rashomon_harness::internal::system::command_environment::CommandEnvironment;
+use rashomon_harness::internal::system::obstacle::Obstacle;
 use rashomon_harness::internal::workload::Generator;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::run::run_dir::RunDir;
@@ -663,7 +666,10 @@ impl Cluster for ManagedCluster {
         if let Some(denial) = self.denied_writes.check() {
             findings.insert(0, denial);
         }
-        findings.retain(|finding| !self.denied_writes.may_have_caused(finding));
+        // The setup has then failed, and what the nodes do is no evidence about the store.
+        if self.denied_writes.has_any() {
+            findings.retain(|finding| finding.kind == FindingKind::RunFailed);
+        }
         // A faulty disk can become read-only too.
         if self.is_confined && !self.has_disks {
             findings.iter_mut().for_each(denials::attribute_to_confinement);
@@ -677,7 +683,7 @@ impl Cluster for ManagedCluster {
             let (database, endpoints) = (&*self.database, self.handle.members.current());
             database.undo_interrupted_admin_action(&endpoints).await;
             if let Some(why) = self.restarts.unfinished() {
-                return Err(Unsettled { why, state: 0 });
+                return Err(Unsettled { why, ..Unsettled::default() });
             }
             let services = self.check_services(nodes).await;
             let settled = self.handle.settled(nodes, &self.unresponsive()).await;
@@ -698,7 +704,7 @@ impl Cluster for ManagedCluster {
             compared.map_err(|why| {
                 let mut hasher = DefaultHasher::new();
                 why.hash(&mut hasher);
-                Unsettled { why, state: hasher.finish() }
+                Unsettled { kind: Obstacle::Disagreement, why, state: hasher.finish() }
             })?;
             services
         })
@@ -793,8 +799,9 @@ impl Cluster for ManagedCluster {
             let mut figures = self.describe_restarts();
             figures.extend(self.database.note_on_shared_files());
             if !figures.is_empty() {
+                let notes = figures.into_iter().map(Note::measurement);
                 // An unwritable run directory is reported when the history is written.
-                let _ = Remarks { figures, ..Remarks::default() }.add_to(&self.directory);
+                let _ = Remarks::of_notes(notes).add_to(&self.directory);
             }
             self.supervision.save_warning(&self.directory);
             self.supervision.release_files();
@@ -816,7 +823,8 @@ impl Cluster for ManagedCluster {
             let waits = self.preserves_data || self.database.needs_clean_exit();
             let grace = if waits { SHUTDOWN_TIMEOUT } else { Duration::ZERO };
             let names = self.database.node_names();
-            let mut remarks = Remarks::of_warnings(self.faults.injector.hosts().warnings());
+            let warnings = self.faults.injector.hosts().warnings().into_iter();
+            let mut remarks = Remarks::of_notes(warnings.map(|text| Note::setup("network", text)));
             remarks.findings = self.faults.stop(grace, &names).await;
             if remarks != Remarks::default() {
                 let _ = remarks.add_to(&self.directory);

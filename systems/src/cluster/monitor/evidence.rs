@@ -4,7 +4,7 @@ use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 
 use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
-use rashomon_harness::internal::facts::findings::ProcessExit;
+use rashomon_checker::internal::verdict::process_exit::ProcessExit;
 use rashomon_harness::internal::logs::fatal::Fatal;
 use rustix::process::Signal;
 
@@ -38,14 +38,31 @@ pub(crate) fn finding_with_log(kind: FindingKind, message: &str, log: &[u8]) -> 
 /// Describes an exit, as in `exited with status 2`.
 pub(super) fn describe_exit(status: ExitStatus) -> String {
     let verb = if status.code().is_some() { "exited" } else { "crashed" };
-    format!("{verb} {}", ProcessExit::describe(status))
+    format!("{verb} {}", describe_status(status))
 }
 
-/// Returns the finding for an exit that no fault excuses. `log` is the end of the node's log.
+/// Returns the words for `status` in a message: `with status 2`, or `with signal 11 (SIGSEGV)`.
+fn describe_status(status: ExitStatus) -> String {
+    match status.code() {
+        Some(code) => format!("with status {code}"),
+        None => format!("with {status}").replace("signal: ", "signal "),
+    }
+}
+
+/// Returns the finding about a process that has ended with `status`, after it has logged `log`.
+pub(super) fn crash_finding(message: &str, status: ExitStatus, log: &[u8]) -> Finding {
+    let mut finding = finding_with_log(FindingKind::Crash, message, log);
+    finding.exit =
+        status.code().map(ProcessExit::Status).or(status.signal().map(ProcessExit::Signal));
+    finding
+}
+
+/// Returns the finding for an exit that no fault excuses. `log` is the end of the node's log, and
+/// `moment` follows the exit in the message.
 ///
 /// SIGINT, SIGTERM and SIGHUP come from outside the test, as when a job scheduler signals every
 /// process of a job. They invalidate the test run, but prove nothing about the store.
-pub(crate) fn exit_finding(node: &str, status: ExitStatus, log: &[u8]) -> Finding {
+pub(crate) fn exit_finding(node: &str, status: ExitStatus, moment: &str, log: &[u8]) -> Finding {
     let external = [Signal::INT, Signal::TERM, Signal::HUP].map(|signal| Some(signal.as_raw()));
     if external.contains(&status.signal()) {
         let message = format!("{node} was stopped from outside the test by {status}");
@@ -53,8 +70,7 @@ pub(crate) fn exit_finding(node: &str, status: ExitStatus, log: &[u8]) -> Findin
             .with_details(log::last_lines(log));
     }
     let verb = if status.code().is_some() { "exited unexpectedly" } else { "crashed" };
-    let message = format!("{node} {verb} {}", ProcessExit::describe(status));
-    finding_with_log(FindingKind::Crash, &message, log)
+    crash_finding(&format!("{node} {verb} {}{moment}", describe_status(status)), status, log)
 }
 
 /// Returns the finding for a node whose entry point was killed because it could not leave root, if

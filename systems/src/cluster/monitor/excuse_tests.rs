@@ -301,7 +301,8 @@ fn every_finding_about_a_panic_quotes_it_despite_a_long_stack_dump() {
     let log = format!("starting\npanic: slot overflow{}", GO_STACK.repeat(2_000));
     let mut found = node.findings(&log, Some(2 << 8));
     assert_eq!(found[1].message, "n1 exited unexpectedly with status 2: panic: slot overflow");
-    let unsettled = Unsettled { why: "n1 does not answer".into(), state: 0 };
+    let unsettled =
+        Unsettled { why: "n1 does not answer".into(), state: 0, ..Unsettled::default() };
     let why = node.monitor.explain(&[N1].into(), unsettled).why;
     found.push(Finding::new(FindingKind::NotRecovered, why));
     assert_eq!(found.len(), 3);

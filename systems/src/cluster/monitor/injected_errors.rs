@@ -73,8 +73,8 @@ pub(super) fn unrecognised_exit(exit: &str, recent: &[u8]) -> Finding {
     finding_with_log(FindingKind::Undecided, &message, recent).named("unrecognised-exit")
 }
 
-/// Returns the lines that show how a store file declares the exit with `status` after `recent`.
-pub(super) fn declaration(status: ExitStatus, recent: &[u8]) -> [String; 2] {
+/// Returns the line with which a store file declares the exit with `status` after `recent`.
+pub(super) fn declaration(status: ExitStatus, recent: &[u8]) -> String {
     let mut keys = vec![r#"during = "injected-error""#.to_owned()];
     keys.extend(status.code().map(|code| format!("status = {code}")));
     keys.extend(
@@ -85,10 +85,7 @@ pub(super) fn declaration(status: ExitStatus, recent: &[u8]) -> [String; 2] {
     let line = fatal_report(recent).map(|fatal| fatal.line).or(last_line);
     let pattern = line.map(|line| constant_words(&line)).filter(|pattern| !pattern.is_empty());
     keys.extend(pattern.map(|pattern| format!("log = '{pattern}'")));
-    [
-        "If the node stops this way on purpose, declare that at the top of the store file:".into(),
-        format!("expected_exits = [{{ {} }}]", keys.join(", ")),
-    ]
+    format!("expected_exits = [{{ {} }}]", keys.join(", "))
 }
 
 /// Returns a pattern that matches `line` whatever its numbers, paths and times are.

@@ -32,7 +32,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use rashomon_checker::internal::verdict::finding::Finding;
-use rashomon_harness::internal::facts::recovery::UnsettledKind;
+use rashomon_harness::internal::system::obstacle::Obstacle;
 use rashomon_harness::system::{Leader, Unsettled};
 use rashomon_nemesis::internal::inject::injector::outcome::Outcome;
 use rashomon_nemesis::{Action, FileFault, Node, Shutdown};
@@ -372,10 +372,11 @@ impl Monitor {
     pub(crate) fn explain(&self, nodes: &BTreeSet<Node>, unsettled: Unsettled) -> Unsettled {
         let state = self.state();
         let exit = nodes.iter().find_map(|node| state.nodes.get(node)?.exit.as_ref());
-        match exit.filter(|_| !UnsettledKind::read(&unsettled.why).is_missing_data()) {
-            Some(Finding { message, details, .. }) => {
+        match exit.filter(|_| !unsettled.kind.is_missing_data()) {
+            Some(Finding { message, details, exit, .. }) => {
+                let kind = exit.map_or(Obstacle::Unavailable, Obstacle::Exited);
                 let why = details.iter().fold(message.clone(), |why, line| why + "\n" + line);
-                Unsettled { why, ..unsettled }
+                Unsettled { kind, why, ..unsettled }
             }
             None => unsettled,
         }
@@ -539,7 +540,7 @@ mod tests {
 
     #[test]
     fn an_exit_by_sigterm_is_not_a_crash() {
-        let finding = |signal| exit_finding("n1", ExitStatus::from_raw(signal), b"");
+        let finding = |signal| exit_finding("n1", ExitStatus::from_raw(signal), "", b"");
         assert_eq!(finding(11).message, "n1 crashed with signal 11 (SIGSEGV)");
         assert_eq!(
             (finding(9).kind, finding(15).kind),

@@ -7,8 +7,8 @@ use std::path::PathBuf;
 use std::process::ExitStatus;
 use std::time::{Duration, Instant};
 
+use super::evidence::crash_finding;
 use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
-use rashomon_harness::internal::facts::findings::mark_during_stop;
 use rashomon_harness::internal::run_files::redaction::reveal_words;
 use rashomon_nemesis::Node;
 use rustix::process::Signal;
@@ -111,7 +111,7 @@ impl WatchedNode {
         found.extend(self.search_log(node, rules, conditions));
         if let Some(status) = exit.or(self.detached)
             && !self.has_detached(status, rules)
-            && let Some(mut finding) = self.check_exit(node, status, rules, conditions, outages)
+            && let Some(mut finding) = self.check_exit(node, status, "", rules, conditions, outages)
         {
             if exit.is_none() {
                 finding.message =
@@ -196,30 +196,30 @@ impl WatchedNode {
         if !is_abrupt || !rules.has_store_file {
             conditions.push(FaultCondition::Stopping);
         }
-        let finding = self.check_exit(node, status, rules, &conditions, outages);
+        let moment = " while it was being stopped";
+        let finding = self.check_exit(node, status, moment, rules, &conditions, outages);
         (self.exit, self.needs_restart) = (None, false);
-        let exit = describe_exit(status);
-        match finding.filter(|finding| !finding.waived) {
-            Some(mut finding) => {
-                mark_during_stop(&mut finding.message);
-                Some(finding)
-            }
+        let mut finding = match finding.filter(|finding| !finding.waived) {
+            Some(finding) => finding,
             None if is_abrupt && !rules.has_store_file => {
-                let mut message = format!("{node} {exit}");
-                mark_during_stop(&mut message);
-                let finding = finding_with_log(FindingKind::Crash, &message, &log);
-                Some(apply_waiver(finding, Judgement::Waived("the store may stop in this way")))
+                let message = format!("{node} {}{moment}", describe_exit(status));
+                let finding = crash_finding(&message, status, &log);
+                apply_waiver(finding, Judgement::Waived("the store may stop in this way"))
             }
-            None => None,
-        }
+            None => return None,
+        };
+        finding.during_stop = true;
+        Some(finding)
     }
 
     /// Returns the finding for an exit. It is waived if a fault excuses the exit. An exit that
-    /// the restart policy covers, and that `outages` explain, is only counted.
+    /// the restart policy covers, and that `outages` explain, is only counted. `moment` follows the
+    /// exit in the message of a finding that is not waived.
     fn check_exit(
         &mut self,
         node: Node,
         status: ExitStatus,
+        moment: &str,
         rules: &Rules,
         conditions: &[FaultCondition],
         outages: Outages,
@@ -243,7 +243,7 @@ impl WatchedNode {
         let judgement = rules.judge_exit(status, conditions, tail, recent);
         let describe = |cause: &str| {
             let message = format!("{node} {}{cause}", describe_exit(status));
-            finding_with_log(FindingKind::Crash, &message, recent)
+            crash_finding(&message, status, recent)
         };
         self.exit = Some(describe(""));
         // If a fault such as a full disk explains the exit, do not request a restart: either the
@@ -269,7 +269,7 @@ impl WatchedNode {
         let excuse = conditions.iter().find_map(|condition| condition.as_excuse());
         let finding = match judgement {
             Judgement::Bug => {
-                let mut finding = exit_finding(&node.to_string(), status, recent);
+                let mut finding = exit_finding(&node.to_string(), status, moment, recent);
                 #[cfg(target_os = "linux")]
                 if let Some(supervisor) = self.supervisor.as_ref().filter(|_| fatal_line.is_empty())
                     && let Some(stack) = supervisor.crash_stack(status)
@@ -283,14 +283,20 @@ impl WatchedNode {
             }
             Judgement::Waived(_) => apply_waiver(describe(""), judgement),
             Judgement::Unrecognised => {
-                let exit =
-                    format!("{node} {}{}", describe_exit(status), excuse.unwrap_or_default());
+                let exit = format!(
+                    "{node} {}{moment}{}",
+                    describe_exit(status),
+                    excuse.unwrap_or_default()
+                );
                 let mut finding = unrecognised_exit(&exit, recent);
                 if finding.details.is_empty() {
                     finding.details = log::last_lines(&log);
                 }
                 if rules.has_store_file {
-                    finding.details.extend(declaration(status, recent));
+                    let advice = "If the node stops this way on purpose, declare that at the top of \
+                                  the store file:";
+                    finding.details.push(advice.into());
+                    finding.declaration = Some(declaration(status, recent));
                 }
                 finding
             }

@@ -11,6 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 use rashomon_harness::internal::judge::violation::FIRST_START;
 use rashomon_harness::internal::live_run::live::with_causes;
+use rashomon_harness::internal::results::note::{Note, NoteKind};
 use rashomon_harness::internal::results::remarks::Remarks;
 use rashomon_harness::internal::run_files::redaction;
 use rashomon_harness::internal::system::command_environment::ContactCounter;
@@ -240,16 +241,18 @@ impl NodeSupervisors {
 
     /// Writes the warning and the note about the power losses, if any, to the run's directory.
     pub(crate) fn save_warning(&self, directory: &RunDir) {
-        let mut remarks = Remarks::of_warnings(self.power_losses().warning.take());
+        let warning = self.power_losses().warning.take();
+        let mut remarks = Remarks::of_notes(warning.map(|text| Note::setup("power-loss", text)));
         if self.tracks_first_start && !self.models_power_loss {
             let reason = if self.has_power_loss {
                 "root's real disks are synced before the workload; run as an ordinary user"
             } else {
                 "the schedule has no power loss"
             };
-            remarks.figures.push(format!("`track first-start` had no effect, because {reason}"));
+            let text = format!("`track first-start` had no effect, because {reason}");
+            remarks.notes.push(Note::new(NoteKind::UnusedFaults, text).named("first-start"));
         }
-        if !remarks.figures.is_empty() {
+        if !remarks.notes.is_empty() {
             // An error is ignored, as in `save_reached_crash_points`.
             let _ = remarks.add_to(directory);
         }

@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
-use rashomon_harness::internal::facts::faults::{DISCARDED_EARLY_DATA, DISCARDED_NOTHING};
 use rashomon_harness::system::Applied;
+use rashomon_harness::system::Ended;
 use rashomon_nemesis::internal::inject::hosts::Hosts;
 use rashomon_nemesis::internal::inject::hosts::written_files::WrittenFiles;
 use rashomon_nemesis::{Action, Node, Shutdown};
@@ -25,8 +25,8 @@ pub(crate) struct PowerLossEvidence {
     nodes: BTreeMap<Node, WrittenFiles>,
     /// The nodes that were running before the current action.
     running: BTreeSet<Node>,
-    /// For each active power loss, by fault id, whether it took effect and what was observed.
-    active: BTreeMap<u64, (bool, String)>,
+    /// What was observed of each active power loss, by its fault's ID.
+    active: BTreeMap<u64, Ended>,
     /// Whether a finding has reported that all data is outside the data directory.
     has_missed_data: bool,
     /// Whether a power loss has discarded data from before the workload.
@@ -77,7 +77,9 @@ impl PowerLossEvidence {
         applied: &mut Applied,
     ) -> Vec<Finding> {
         for ended in &mut applied.ended {
-            if let Some((took_effect, observed)) = self.active.remove(&ended.fault) {
+            if let Some(loss) = self.active.remove(&ended.fault) {
+                let Ended { took_effect, observed, discarded_nothing, .. } = loss;
+                ended.discarded_nothing = discarded_nothing;
                 ended.took_effect &= took_effect;
                 ended.observed += &observed;
                 // A power loss without effect was described when it was injected.
@@ -114,21 +116,22 @@ impl PowerLossEvidence {
             }
         }
         let Some(fault) = fault.filter(|_| applied.took_effect) else { return findings };
+        let discarded_nothing = dropped.is_empty() && is_simulated;
         if !dropped.is_empty() {
             let files = list(dropped, MAX_DROPPED_FILES_LISTED, "; ");
             observed += &format!("; unsynced data that was discarded: {files}");
         } else if is_simulated {
-            observed += &format!("; {DISCARDED_NOTHING}");
+            observed += "; the power loss discarded no data";
         }
         if discards_early_data {
             self.has_discarded_early_data = true;
-            observed += &format!("; {DISCARDED_EARLY_DATA}");
+            observed += "; some of it had been unsynced since before the workload";
         }
         if !took_effect {
             applied.took_effect = false;
             applied.observed += &observed;
         }
-        self.active.insert(fault, (took_effect, observed));
+        self.active.insert(fault, Ended { fault, took_effect, observed, discarded_nothing });
         findings.extend(self.report_missed_files(&nodes));
         findings
     }

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use rashomon_checker::internal::program::standard_error::StandardError;
 use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
+use rashomon_harness::internal::results::note::Note;
 use rashomon_harness::internal::run_files::redaction::masked::Masked;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::SystemError;
@@ -89,16 +90,17 @@ impl NodeIncidents {
     }
 
     /// Returns the warnings, one line each.
-    pub(crate) fn warnings(&self) -> Vec<String> {
+    pub(crate) fn warnings(&self) -> Vec<Note> {
         let record = self.lock();
-        let of_nodes = record.warnings.iter().map(|(what, node)| format!("warning: {node} {what}"));
-        let incomplete = record.incomplete_record.iter();
-        of_nodes
-            .chain(
-                incomplete
-                    .map(|why| format!("warning: some network messages were not recorded: {why}")),
-            )
-            .collect()
+        let mut notes = Vec::new();
+        for (what, node) in &record.warnings {
+            notes.push(Note::setup(what, format!("{node} {what}")));
+        }
+        if let Some(why) = &record.incomplete_record {
+            let text = format!("some network messages were not recorded: {why}");
+            notes.push(Note::setup("messages", text));
+        }
+        notes
     }
 
     /// Records why some messages are missing from the message file.
@@ -113,7 +115,7 @@ impl NodeIncidents {
 
     fn record_exit(&self, node: &str, status: ExitStatus, log: &Path) {
         let end = read_end(log, 0);
-        let finding = exit_finding(node, status, &end);
+        let finding = exit_finding(node, status, "", &end);
         let panic = fatal_report(&end).map(|it| it.line.chars().take(MAX_PANIC_CHARS).collect());
         let detail =
             panic.or_else(|| last_line(log)).map_or(String::new(), |line| format!(": {line}"));

@@ -6,7 +6,6 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use rashomon_harness::internal::client::{Endpoint, Endpoints};
-use rashomon_harness::internal::facts::notes::DIFFERENCES_NOTE;
 use rashomon_harness::internal::run_files::run_dir::is_output_directory;
 use rashomon_nemesis::Node;
 use rashomon_nemesis::internal::inject::hosts::confinement::Confinement;
@@ -38,7 +37,7 @@ pub(crate) fn differences_note() -> String {
         false => "groups and owners (no subordinate IDs)",
     };
     format!(
-        "{DIFFERENCES_NOTE}: host names, privileges, time to stop, {owners}; see docs/compose.md"
+        "these differ from Docker: host names, privileges, time to stop, {owners}; see docs/compose.md"
     )
 }
 

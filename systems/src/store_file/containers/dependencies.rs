@@ -7,7 +7,6 @@ use std::time::{Duration, Instant};
 
 use rashomon_harness::internal::client::Endpoint;
 use rashomon_harness::internal::client::status::answer_within;
-use rashomon_harness::internal::results::remarks::Remarks;
 use rashomon_harness::system::SystemError;
 use rashomon_nemesis::Node;
 use rashomon_nemesis::internal::inject::hosts::confinement::Confinement;
@@ -151,10 +150,17 @@ impl StoreFileCluster {
             if outcome.is_ok() && description.has_unknown_port {
                 outcome = self.wait_for_any_port((node, service), deadline).await;
             }
+            // What the workload saw of a store that is not set up would look like its bug.
             if let Err(why) = outcome {
-                // An unwritable run directory is reported when the history is written.
-                let _ = Remarks::of_warnings([format!("the workload began although {why}")])
-                    .add_to(&self.run);
+                let remedy = match service.is_setup {
+                    true => {
+                        "; if it is meant to keep running, leave it out of `setup` in `[services]`"
+                    }
+                    false => "",
+                };
+                return Err(SystemError::Missing(format!(
+                    "the workload cannot begin: {why}{remedy}"
+                )));
             }
         }
         Ok(())

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use rashomon_harness::internal::facts::notes::SERVICES_NOTE;
 use rashomon_harness::internal::workload::commands::template::TemplateEntries;
 use rashomon_nemesis::Node;
 use serde::Deserialize;
@@ -129,7 +128,7 @@ impl File {
         self.topology.check_names(&self.topology.names())?;
         let setup = services.iter().filter(|it| it.is_setup).map(|it| it.name.clone());
         let uses = [
-            (SERVICES_NOTE, clients),
+            ("clients use", clients),
             ("random faults hit", faults),
             ("setup by", setup.collect()),
         ];
@@ -137,7 +136,7 @@ impl File {
             .iter()
             .filter(|it| !it.1.is_empty())
             .map(|(what, names)| format!("{what} {}", names.join(", ")));
-        project.notes.insert(0, Vec::from_iter(uses).join("; "));
+        project.roles = Vec::from_iter(uses).join("; ");
         let mut merged = BTreeMap::<String, TemplateEntries>::new();
         for (node, service) in (1..).map(Node).zip(&services) {
             for (name, mut entries) in templates.remove(&service.name).unwrap_or_default() {

@@ -147,7 +147,7 @@ impl ExternalCluster {
                  or more clients"
             ),
         };
-        Some(Ended { fault: id, took_effect, observed })
+        Some(Ended { fault: id, took_effect, observed, discarded_nothing: false })
     }
 
     /// Returns the nodes that may be unreachable because of the active faults or the action `next`.

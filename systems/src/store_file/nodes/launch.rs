@@ -8,6 +8,7 @@ use std::process::ExitStatus;
 
 use rashomon_checker::internal::common::sort;
 use rashomon_harness::internal::client::{Endpoint, Endpoints};
+use rashomon_harness::internal::results::note::{Note, NoteKind};
 use rashomon_harness::internal::results::remarks::Remarks;
 use rashomon_harness::internal::run_files::transcript;
 use rashomon_harness::run::run_dir::RunDir;
@@ -210,7 +211,7 @@ impl StoreFileCluster {
             return Ok(());
         }
         let note = format!("{} is stopped with SIGTERM, not its stop signal {name}", service.name);
-        Remarks { figures: vec![note], ..Remarks::default() }.add_to(&self.run)
+        Remarks::of_notes([Note::measurement(note)]).add_to(&self.run)
     }
 
     fn confine(
@@ -385,8 +386,10 @@ impl Database for StoreFileCluster {
         let scratch = scratch_directory(&data);
         if let (Ok(()), Some(project)) = (self.endpoints.set(endpoints.clone()), &self.file.project)
         {
-            let figures = [project.notes.clone(), vec![container::differences_note()]].concat();
-            Remarks { figures, ..Remarks::default() }.add_to(directory)?;
+            let mut notes = vec![Note::new(NoteKind::Services, &project.roles)];
+            notes.extend(project.notes.iter().map(Note::measurement));
+            notes.push(Note::new(NoteKind::Scope, container::differences_note()));
+            Remarks::of_notes(notes).add_to(directory)?;
         }
         std::fs::create_dir_all(&data)?;
         self.publish_names(endpoints)?;
@@ -399,7 +402,7 @@ impl Database for StoreFileCluster {
         let lowered = lowered
             .map(|it| format!("the `{it}` limit of {} is lowered to this user's", service.name));
         for note in lowered {
-            Remarks { figures: vec![note], ..Remarks::default() }.add_to(directory)?;
+            Remarks::of_notes([Note::new(NoteKind::Scope, note)]).add_to(directory)?;
         }
         container.mounts.extend(self.hosts_mount(settings, &scratch, endpoints));
         let mut words = match &settings.start {
@@ -459,9 +462,8 @@ impl Database for StoreFileCluster {
         if let (Some(confinement), Some(image), None) = (&mut confinement, &image, &settings.start)
         {
             self.set_stop_signal(confinement, &service, image)?;
-            let figures = machine_limitations();
-            if !figures.is_empty() {
-                Remarks { figures, ..Remarks::default() }.add_to(directory)?;
+            for limitation in machine_limitations() {
+                Remarks::of_notes([Note::new(NoteKind::Scope, limitation)]).add_to(directory)?;
             }
         }
         // The initial contents must exist before a supervisor takes them as durable.

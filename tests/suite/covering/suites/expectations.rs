@@ -60,9 +60,7 @@ pub(in crate::covering) fn objection_to_success(cell: &Cell) -> Option<&'static 
 pub(in crate::covering) fn differences(cell: &Cell, run: &Run, results: &Value) -> Vec<String> {
     let verdict = results["verdict"].as_str().unwrap_or_default();
     let mut differences = Vec::new();
-    let admits_blindness = cell.is("habit=wrong-address access=external|external-program")
-        && results.to_string().contains("cannot be observed");
-    if verdict == "valid" && logged(run, "serves a suite") == 0 && !admits_blindness {
+    if verdict == "valid" && logged(run, "serves a suite") == 0 {
         differences.push("VALID, although no node served the suite".to_owned());
     }
     if let Some(expected) = expected_verdict(cell).filter(|expected| *expected != verdict) {

@@ -3,7 +3,6 @@
 use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 
 use super::{groups, kinds, logging, run, violation, waived};
-use crate::facts::findings::DURING_STOP;
 use crate::judge::violation::{Violation, without_consequences};
 use crate::search::triage::evidence::Line;
 use crate::search::triage::record::Ending;
@@ -143,9 +142,8 @@ fn an_exit_that_was_stored_without_its_last_error_is_still_the_same_finding() {
 
 #[test]
 fn a_crash_during_a_stop_is_titled_so_before_it_is_minimised() {
-    let why = format!("n1 crashed with signal 11{DURING_STOP}");
     let mut line = run(1, &["signal-11"], "stop");
-    line.evidence.as_mut().unwrap().violations[0].why = why;
+    line.evidence.as_mut().unwrap().violations[0].during_stop = true;
     assert_eq!(groups(std::slice::from_ref(&line))[0].identity.title(None), "crash during a stop");
     assert_eq!(groups(&[line, run(2, &["signal-11"], "stop")])[0].identity.title(None), "crash");
 }

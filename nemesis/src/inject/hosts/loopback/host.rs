@@ -1,14 +1,11 @@
 //! Starts processes on a loopback host.
 
 use std::io;
-use std::os::fd::OwnedFd;
 use std::process::Command;
-use std::sync::mpsc;
 
 use super::{SharedRoutes, protection, sandbox, socket_calls};
 use crate::inject::hosts::confinement::Confinement;
 use crate::language::nodes::Node;
-use crate::os::child::on_thread;
 use crate::os::process_set::ProcessSet;
 use crate::os::seccomp;
 
@@ -59,24 +56,11 @@ impl LoopbackHost {
         &self,
         run: impl FnOnce() -> T + Send,
     ) -> io::Result<T> {
-        let (sender, receiver) = mpsc::channel::<OwnedFd>();
         let routes = self.routes.clone();
         let node = self.node;
-        // Start this thread first, so that it does not inherit the filter.
-        std::thread::Builder::new().name("sockets".into()).spawn(move || {
-            seccomp::block_signals();
-            let Ok(listener) = receiver.recv() else { return };
-            while seccomp::wait_for_call(Some(&listener), None) {
-                if let Some(call) = seccomp::receive(&listener) {
-                    socket_calls::answer(&mut routes.lock(), node, &listener, &call);
-                }
-            }
-        })?;
-        on_thread(move || {
-            rustix::thread::set_no_new_privs(true)?;
-            let listener = seccomp::install_with_listener(&socket_calls::filter())?;
-            sender.send(listener).map_err(|_| io::ErrorKind::BrokenPipe)?;
-            Ok(run())
-        })
+        let answer = move |listener: &_, call: &_| {
+            socket_calls::answer(&mut routes.lock(), node, listener, call);
+        };
+        seccomp::run_with_listener(&socket_calls::filter(), answer, run)
     }
 }

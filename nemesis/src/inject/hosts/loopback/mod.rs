@@ -5,7 +5,6 @@
 //! with other addresses. That needs no privilege, and works for programs in any language.
 
 mod addresses;
-mod caller;
 pub(crate) mod host;
 pub mod protection;
 mod routes;

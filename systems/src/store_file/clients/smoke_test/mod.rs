@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 
 use rashomon_checker::history::Value;
 use rashomon_harness::internal::client::TIMEOUT;
-use rashomon_harness::internal::facts::is_mismatch;
+use rashomon_harness::internal::operation::mismatch::is_mismatch;
 use rashomon_harness::internal::operation::transaction::{Step, TRANSACTION, steps};
 use rashomon_harness::internal::plan::capabilities::MissingOperation;
 use rashomon_harness::operation::{Operation, Outcome};

@@ -42,6 +42,9 @@ impl Model {
         environment.insert("PWD".into(), directory.display().to_string());
         let mut variables = with_env_files(&environment, &[], directory, reading)?;
         let mut documents = parse(path, directory, &variables, reading)?;
+        if let Some(file) = override_of(path) {
+            documents.extend(parse(&file, directory, &variables, reading)?);
+        }
         let mut name = variables.get(PROJECT_NAME).filter(|name| !name.is_empty()).cloned();
         if let (None, Some(node)) = (&name, documents.iter().rev().find_map(|it| it.get("name"))) {
             let mut node = node.clone();
@@ -206,6 +209,13 @@ fn parse(
         references::find_in_yaml(document, &mut reading.references.in_yaml);
     }
     Ok(documents)
+}
+
+/// Returns the file that `docker compose up` would apply on top of `path`, if there is one.
+fn override_of(path: &Path) -> Option<PathBuf> {
+    let has_default_name = matches!(path.file_stem()?.to_str()?, "compose" | "docker-compose");
+    let files = ["override.yaml", "override.yml"].map(|extension| path.with_extension(extension));
+    files.into_iter().find(|file| has_default_name && file.is_file())
 }
 
 /// Returns `service`, which is part of `document`, merged with the services that it extends.

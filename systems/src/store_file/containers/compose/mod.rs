@@ -52,6 +52,8 @@ pub(crate) struct Project {
     pub(crate) services: Vec<Service>,
     /// The absolute paths of all YAML and environment files that were read.
     pub(crate) files: Vec<PathBuf>,
+    /// A description of the services that clients use, that faults hit, and that set the others up.
+    pub(crate) roles: String,
     /// Messages for the user. All ignored keys share one note.
     pub(crate) notes: Vec<String>,
     pub(crate) secrets: secrets::Secrets,

@@ -55,7 +55,6 @@ fn read_absolute(
         groups[index].service.is_setup = is_setup(&groups[index], &groups);
     }
     note_networks(&groups, &model, reading)?;
-    note_override(path, reading);
     let mut services = expand_replicas(&groups, &model.name)?;
     sharing::resolve_tmpfs_volumes(&mut services, &reading.tmpfs_volumes);
     sharing::share_nested_binds(&mut services, path, reading)?;
@@ -63,7 +62,14 @@ fn read_absolute(
     reading.secrets.add_definitions(&model, &services);
     let (files, secrets) =
         (std::mem::take(&mut reading.files), std::mem::take(&mut reading.secrets));
-    Ok(Project { services, references, notes: reading.all_notes(), files, secrets })
+    Ok(Project {
+        services,
+        references,
+        roles: String::new(),
+        notes: reading.all_notes(),
+        files,
+        secrets,
+    })
 }
 
 fn active_groups<'a>(
@@ -304,18 +310,6 @@ fn note_networks(groups: &[Group], model: &Model, reading: &mut Reading) -> Resu
         reading.ignore("networks (all services share one)");
     }
     model.section("networks").try_for_each(|network| keys::NETWORK.check(&network.node, reading))
-}
-
-/// Notes an override file, which `docker compose up` would apply.
-fn note_override(path: &Path, reading: &mut Reading) {
-    let files = ["override.yaml", "override.yml"].map(|extension| path.with_extension(extension));
-    if let Some(file) = files.iter().find(|file| file.is_file() && !reading.files.contains(file)) {
-        reading.notes.push(format!(
-            "{} is not applied; to apply it, use a Compose file that lists both files under \
-             `include` and `path`",
-            display_name(file)
-        ));
-    }
 }
 
 fn expand_replicas(groups: &[Group], project: &str) -> Result<Vec<Service>, String> {

@@ -322,9 +322,19 @@ services:
         r#"user: Some("over")"#,
         r#"Bind("sub/i")"#,
         r#"files: ["c.yaml", "sub/.env", "sub/i.yaml", "over.yaml", "sub/base.yaml"]"#,
-        "c.override.yaml is not applied",
     ] {
         assert_has(&project, expected);
+    }
+}
+
+#[test]
+fn an_override_file_applies_only_where_docker_applies_it() {
+    for (name, user) in [("compose", "over"), ("docker-compose", "over"), ("other", "own")] {
+        let files = [
+            (&*format!("{name}.yaml"), "services: {a: {image: db, user: own}}"),
+            (&*format!("{name}.override.yml"), "services: {a: {user: over}}"),
+        ];
+        assert_has(&relative(&files, &[]), &format!("user: Some({user:?})"));
     }
 }
 

@@ -101,8 +101,9 @@ pub(crate) struct File {
     /// A command that prepares a node's data before its first start. It runs before each start
     /// until it has succeeded once.
     pub(crate) init: Option<Template<NodeScope>>,
-    /// A command that prints the server's version, for bug reports. It runs once, for the first
-    /// node, when the nodes are ready. The first line of its output is used.
+    /// A command that prints the server's version. It runs once, for the first node, when the nodes
+    /// are ready, and bug reports quote its first line. If it has no placeholder, a campaign also runs
+    /// it at its start, and reuses earlier runs only if the output is unchanged.
     pub(crate) version: Option<Template<NodeScope>>,
     /// Files and directories that each run saves, besides the scripts that the commands name, such as
     /// modules and configurations. They are relative to the store file.
@@ -157,12 +158,16 @@ pub(crate) struct File {
     /// With neither nodes nor operations, the commands contain the database, and faults hit them.
     pub(crate) commands: Option<PathBuf>,
     /// The model for the operations that the test commands write to `$RASHOMON_HISTORY`. See
-    /// `rashomon list models`. Default: only assertions and exit statuses are checked.
+    /// `rashomon list models`. Default: detected from the operations.
     pub(crate) model: Option<String>,
     /// The failures of test commands that only mean that the store was unavailable: regular
     /// expressions for their errors, or `exit=N` for an exit status. They add to `--unavailable`.
     #[serde(default)]
     pub(crate) unavailable: Vec<String>,
+    /// Whether the test commands use the store, although they do not connect to its addresses
+    /// themselves. This matters only where their packets cannot be counted. Default: false.
+    #[serde(default)]
+    pub(crate) assume_contact: bool,
     #[serde(skip)]
     pub(crate) command_setup: CommandSetup,
     /// Custom faults, by name (lower-case letters, digits and hyphens).

@@ -5,8 +5,8 @@ use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
 use rustix::io::{Errno, Result};
 
 use super::{Destination, SocketCall};
-use crate::inject::hosts::loopback::caller::Address;
 use crate::os::seccomp::Answer;
+use crate::os::seccomp::caller::Address;
 
 /// The offset of `msg_len` in a `struct mmsghdr`.
 const SENT_LENGTH_OFFSET: u64 = 56;

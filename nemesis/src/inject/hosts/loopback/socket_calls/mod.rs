@@ -16,11 +16,11 @@ use libc::{c_long, seccomp_notif, sock_filter};
 use rustix::io::{Errno, Result};
 use rustix::net::{AddressFamily, SocketFlags, SocketType, sockopt};
 
-use super::caller::{Address, Caller};
 use super::routes::Routes;
 use crate::inject::hosts::loopback::sandbox::files_directory;
 use crate::language::nodes::Node;
 use crate::os::seccomp::bpf::{self, ALLOW, REPORT, if_argument_is, if_call};
+use crate::os::seccomp::caller::{Address, Caller};
 use crate::os::seccomp::{self, Answer, Notification};
 use crate::os::shortage::Shortage;
 use crate::os::socket_options::bind_without_port;

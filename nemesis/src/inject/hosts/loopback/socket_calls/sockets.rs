@@ -9,8 +9,8 @@ use rustix::fs::{OFlags, fcntl_getfl, fcntl_setfl};
 use rustix::io::{Errno, Result};
 use rustix::net::sockopt;
 
-use crate::inject::hosts::loopback::caller::Caller;
 use crate::os::seccomp::Answer;
+use crate::os::seccomp::caller::Caller;
 
 /// What is known about the sockets of one node.
 #[derive(Debug, Default)]

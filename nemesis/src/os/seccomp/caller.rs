@@ -17,7 +17,7 @@ const MAX_ADDRESS_BYTES: u64 = 128;
 
 /// The address in a socket call.
 #[derive(Debug)]
-pub(super) enum Address {
+pub(crate) enum Address {
     /// An IPv4-mapped address counts as IPv4.
     Internet(SocketAddr),
     /// The absolute path of a Unix socket, or `@` and an abstract name.
@@ -26,9 +26,9 @@ pub(super) enum Address {
     Other,
 }
 
-/// A thread of a node.
+/// A thread that waits in a reported call.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Caller(pub(super) u32);
+pub(crate) struct Caller(pub(crate) u32);
 
 #[expect(clippy::needless_pass_by_value, reason = "it is passed to `map_err`")]
 fn errno(error: std::io::Error) -> Errno {
@@ -52,7 +52,7 @@ impl Caller {
 
     /// Writes to the caller's memory, if `notification` is still valid once that is open. It is then not
     /// the memory of another thread with the same ID.
-    pub(super) fn write(
+    pub(crate) fn write(
         self,
         pointer: u64,
         bytes: &[u8],
@@ -66,13 +66,13 @@ impl Caller {
     }
 
     /// Reads `count` 64-bit words.
-    pub(super) fn words(self, pointer: u64, count: u64) -> Result<Vec<u64>> {
+    pub(crate) fn words(self, pointer: u64, count: u64) -> Result<Vec<u64>> {
         let bytes = self.read(pointer, 8 * count)?;
         Ok(bytes.as_chunks().0.iter().map(|word| u64::from_ne_bytes(*word)).collect())
     }
 
     /// Returns the inode of the file that has the number `descriptor`, which identifies a socket.
-    pub(super) fn inode(self, descriptor: i32) -> Result<u64> {
+    pub(crate) fn inode(self, descriptor: i32) -> Result<u64> {
         let file = fs::metadata(format!("/proc/{}/fd/{descriptor}", self.0));
         file.map(|file| file.ino()).map_err(|error| match errno(error) {
             Errno::PERM => Errno::PERM,
@@ -81,14 +81,14 @@ impl Caller {
     }
 
     /// Returns the flags of `open` that the file with the number `descriptor` has.
-    pub(super) fn descriptor_flags(self, descriptor: i32) -> Result<i32> {
+    pub(crate) fn descriptor_flags(self, descriptor: i32) -> Result<i32> {
         let text =
             fs::read_to_string(format!("/proc/{}/fdinfo/{descriptor}", self.0)).map_err(errno)?;
         let flags = text.lines().find_map(|line| line.strip_prefix("flags:"));
         flags.and_then(|flags| i32::from_str_radix(flags.trim(), 8).ok()).ok_or(Errno::BADF)
     }
 
-    pub(super) fn is_udp(self, descriptor: i32) -> bool {
+    pub(crate) fn is_udp(self, descriptor: i32) -> bool {
         let path = format!("/proc/{}/fd/{descriptor}", self.0);
         let mut name = [0; 32];
         rustix::fs::getxattr(path, "system.sockprotoname", &mut name[..]).is_ok()
@@ -96,14 +96,14 @@ impl Caller {
     }
 
     /// Returns the main thread of the caller's process.
-    pub(super) fn main_thread(self) -> Caller {
+    pub(crate) fn main_thread(self) -> Caller {
         let status = fs::read_to_string(format!("/proc/{}/status", self.0)).unwrap_or_default();
         let process = status.lines().find_map(|line| line.strip_prefix("Tgid:"));
         process.and_then(|id| id.trim().parse().ok()).map_or(self, Caller)
     }
 
     /// Reads the `sockaddr` of `length` bytes at `pointer`.
-    pub(super) fn address(self, pointer: u64, length: u64) -> Result<Address> {
+    pub(crate) fn address(self, pointer: u64, length: u64) -> Result<Address> {
         let bytes = self.read(pointer, u64::from(length as u32).min(MAX_ADDRESS_BYTES))?;
         let Some((family, rest)) = bytes.split_first_chunk() else { return Ok(Address::Other) };
         let port = u16::from_be_bytes(rest.first_chunk().copied().unwrap_or_default());
@@ -129,7 +129,7 @@ impl Caller {
 
     /// Writes `address` as `getpeername` does: as far as the length at `length_pointer` allows, which
     /// it replaces by the full length.
-    pub(super) fn write_address(
+    pub(crate) fn write_address(
         self,
         address: SocketAddr,
         pointer: u64,

@@ -1,0 +1,35 @@
+//! The kinds of reason why a cluster has not recovered.
+
+use rashomon_checker::internal::verdict::process_exit::ProcessExit;
+
+/// What keeps a cluster from having recovered.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Obstacle {
+    /// A node does not serve requests.
+    #[default]
+    Unavailable,
+    /// A node has exited. The lines after the first of the description quote its log.
+    Exited(ProcessExit),
+    /// The nodes serve, but differ in their data, their leader or their members.
+    Disagreement,
+    /// A node has lost data that another node still has.
+    ReplicaLost,
+    /// A node has lost data, and no node is known to have it.
+    DataLost,
+}
+
+impl Obstacle {
+    /// Returns whether some node has lost the test's data.
+    pub fn is_missing_data(self) -> bool {
+        matches!(self, Obstacle::DataLost | Obstacle::ReplicaLost)
+    }
+
+    /// Returns the name of the finding about a recovery that has failed for this reason.
+    pub(crate) fn finding_name(self) -> &'static str {
+        match self {
+            Obstacle::Unavailable | Obstacle::Exited(_) => "node-unavailable",
+            Obstacle::Disagreement | Obstacle::ReplicaLost => "nodes-disagree",
+            Obstacle::DataLost => "data-missing",
+        }
+    }
+}
