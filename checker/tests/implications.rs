@@ -7,6 +7,7 @@ use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use rashomon_checker::Spec;
+use rashomon_checker::consistency::Clocks;
 use rashomon_checker::consistency::Guarantee;
 use rashomon_checker::internal::consistency::objects::FINAL_READS;
 use rashomon_checker::internal::verdict::guarantees::Status;
@@ -132,7 +133,8 @@ fn to_text(form: Form, operations: &[Operation]) -> String {
 
 fn check(guarantees: &str, text: &str) -> Report {
     let spec = Spec::new().guarantees(Some(guarantees.parse().unwrap()));
-    let spec = spec.model((guarantees == "all").then(|| "cas-register".parse().unwrap()));
+    let spec = spec.model((guarantees == "all").then(|| "cas-register(nil)".parse().unwrap()));
+    let spec = spec.clocks(Clocks::PERFECT);
     spec.check_reader(text.as_bytes(), "case").unwrap_or_else(|error| panic!("{error}\n{text}"))
 }
 

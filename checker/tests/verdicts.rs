@@ -193,23 +193,6 @@ fn the_initial_value_is_suggested_whenever_it_explains_the_history() {
 }
 
 #[test]
-#[ignore = "gate"]
-fn a_valid_verdict_has_a_hint_exactly_when_it_depends_on_ignoring_nil() {
-    let (rng, mut checked) = (&mut ChaCha8Rng::seed_from_u64(4), 0);
-    for _ in 0..1_000 {
-        let events = events(rng, 1, 10);
-        let report = check(&spec("register"), &json!(events).to_string().replace("\"key\":0,", ""));
-        if report.verdict() == VerdictKind::Valid {
-            let depends = !is_linearizable(&events, "register");
-            let has_hint = report.hint.is_some_and(|it| it.contains("'register(nil=absent)'"));
-            assert_eq!(has_hint, depends, "{}", text(&events));
-            checked += usize::from(depends);
-        }
-    }
-    assert!(checked > 5, "{checked}");
-}
-
-#[test]
 fn one_file_for_each_client_has_the_verdict_of_the_whole() {
     let (directory, rng) = (tempfile::tempdir().unwrap(), &mut ChaCha8Rng::seed_from_u64(5));
     for case in 0..100 {

@@ -50,7 +50,8 @@ impl PlanOptions {
                 built_in.filter(|name| own.iter().all(|workload| workload.name != *name));
             own.iter().map(|workload| workload.name).chain(built_in).map(str::to_owned).collect()
         } else if self.workload.is_empty() {
-            let supported = || request::profile(store, self.nodes).ok()?.1.workload(None).ok();
+            let supported =
+                || request::default_workload(store, &request::profile(store, self.nodes).ok()?.1);
             vec![own.first().copied().or_else(supported).unwrap_or_default().name.to_owned()]
         } else {
             self.named_workloads()

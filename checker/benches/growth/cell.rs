@@ -3,6 +3,7 @@
 
 use std::rc::Rc;
 
+use rashomon_checker::consistency::Clocks;
 use rashomon_checker::internal::transactions::elle_models::ElleLevel;
 use rashomon_checker::internal::verdict::guarantees::{Row, Status};
 use rashomon_checker::internal::verdict::input::detect::ModelChoice;
@@ -98,7 +99,7 @@ impl Requirement {
     }
 
     pub(crate) fn spec(&self) -> Spec {
-        let spec = Spec::new();
+        let spec = Spec::new().clocks(Clocks::PERFECT);
         match self {
             Self::Model(name) => spec.model(name.parse::<ModelChoice>().expect("the model exists")),
             Self::Guarantee(name) => {

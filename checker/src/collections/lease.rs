@@ -221,13 +221,7 @@ impl<'h> LeaseOperations<'h> {
                     (_, false) => "may have renewed",
                 };
                 let granted = describe_operation(operation, &format!("{verb} it for {ttl} ms"));
-                let hint = if is_implausibly_fast(operation) && is_implausibly_fast(*read) {
-                    "; both operations took under 10 µs, so the timestamps may not be in \
-                     nanoseconds; if so, set their unit, as in --map time-unit=ms"
-                } else {
-                    ""
-                };
-                (format!("{found}: {granted}{hint}"), vec![operation.id(), read.id()])
+                (format!("{found}: {granted}"), vec![operation.id(), read.id()])
             });
         }
     }
@@ -251,13 +245,6 @@ impl<'h> LeaseOperations<'h> {
             });
         }
     }
-}
-
-/// Returns whether `operation` has no known duration or took under 10 µs, too fast for a network
-/// request.
-fn is_implausibly_fast(operation: Operation<'_>) -> bool {
-    let times = operation.call_time().zip(operation.return_time());
-    times.is_none_or(|(call, ret)| ret.saturating_sub(call) < NANOS_PER_MILLISECOND / 100)
 }
 
 /// Describes an operation that proves that the lease was alive.
@@ -325,14 +312,6 @@ mod tests {
         assert_eq!(
             violated_properties(&[GRANT, revocation("fail"), found_expired_at(20)]),
             ["no-early-expiry"]
-        );
-    }
-
-    #[test]
-    fn millisecond_timestamps_produce_a_time_unit_hint() {
-        let log = history_text(&[GRANT, found_expired_at(150)]).replace("000000,", ",");
-        assert!(
-            violation_message("lease-ttl", "no-early-expiry", &log).ends_with("--map time-unit=ms")
         );
     }
 

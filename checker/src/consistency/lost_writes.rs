@@ -22,7 +22,7 @@ use super::check::ResultAccumulator;
 use super::convergence::unknown_without_final_reads;
 use super::guarantee::Guarantee;
 use super::objects::{DataType, Object, ObjectsByKey, Read, Write};
-use super::possible_sums::PossibleSums;
+use super::possible_sums::{PossibleSums, TOO_MANY_SUMS};
 use super::result::{GuaranteeResult, Violation};
 use super::sibling_causality::{CertainReplacements, PossibleReplacements, unique_write_of};
 use super::write_order::{self, Assumption};
@@ -92,7 +92,7 @@ impl LostWriteCheck<'_, '_> {
                 )
             }
             DataType::Collection { .. } if !self.is_about_deletes => self.check_collection(),
-            DataType::Counter if !self.is_about_deletes => self.check_counter(),
+            DataType::Counter if !self.is_about_deletes => self.check_counter(tally),
             _ => None,
         }
     }
@@ -170,7 +170,7 @@ impl LostWriteCheck<'_, '_> {
         Some(self.loss_violation(write, ", but no final read contains it", proof))
     }
 
-    fn check_counter(&self) -> Option<Violation> {
+    fn check_counter(&self, tally: &mut ResultAccumulator) -> Option<Violation> {
         let amounts = |is_certain: bool| {
             let writes = self.object.writes.iter();
             writes
@@ -183,7 +183,12 @@ impl LostWriteCheck<'_, '_> {
         let mut optional: Vec<i128> = amounts(false).collect();
         optional.sort_unstable_by_key(|amount| amount.unsigned_abs());
         optional.into_iter().for_each(|amount| sums.add_optional(amount));
-        if self.final_reads.iter().any(|read| sums.contains(read.number)) {
+        let are_sums: Vec<Option<bool>> =
+            self.final_reads.iter().map(|read| sums.contains(read.number)).collect();
+        if are_sums.contains(&Some(true)) {
+            return None;
+        } else if are_sums.contains(&None) {
+            tally.mark_unknown(|| self.objects.key_prefix(self.object) + TOO_MANY_SUMS);
             return None;
         }
         let read = self.final_reads.first()?;

@@ -7,6 +7,8 @@
 //! `:final? true`.
 
 use std::borrow::Cow;
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
 
 use indexmap::IndexMap;
 use rustc_hash::{FxBuildHasher, FxHashMap};
@@ -246,7 +248,7 @@ impl<'h> ObjectsByKey<'h> {
         read: OpId,
         value: ValueId,
     ) -> String {
-        let why = match (object.is_initial(value), value) {
+        let why = match (object.may_predate_writes(value), value) {
             (true, ValueId::NIL) => "it may be the initial value or the result of a delete",
             (true, _) => "it may be the initial value or the result of a write",
             (false, _) => "that value was written more than once",
@@ -310,6 +312,7 @@ impl<'h> Object<'h> {
                 object.add_operation(history, operation, options, is_final(operation));
             }
         }
+        object.postpone_indeterminate_cas();
         crate::common::sort::by_key(&mut object.writes, |write| write.span.call);
         crate::common::sort::by_key(&mut object.reads, |read| read.span.call);
         for (index, write) in object.writes.iter().enumerate() {
@@ -384,6 +387,30 @@ impl<'h> Object<'h> {
                 .push(FailedCas { span, seen: value_found_by_failed_cas(history, operation) });
         }
         self.failed.push(write);
+    }
+
+    /// Moves the invocation of each indeterminate compare-and-set to the earliest position at which
+    /// its expected value can exist, because it cannot take effect before that.
+    fn postpone_indeterminate_cas(&mut self) {
+        let mut awaiting: FxHashMap<ValueId, Vec<usize>> = FxHashMap::default();
+        let mut available = BinaryHeap::new();
+        for (index, write) in self.writes.iter().enumerate() {
+            match write.found {
+                Some(found) if !write.span.is_acknowledged && !self.may_predate_writes(found) => {
+                    awaiting.entry(found).or_default().push(index);
+                }
+                _ => available.push(Reverse((write.span.call, index))),
+            }
+        }
+        while !awaiting.is_empty()
+            && let Some(Reverse((position, source))) = available.pop()
+        {
+            for index in awaiting.remove(&self.writes[source].value).unwrap_or_default() {
+                let call = &mut self.writes[index].span.call;
+                *call = position.max(*call);
+                available.push(Reverse((*call, index)));
+            }
+        }
     }
 
     /// Rewrites reads of 0 as reads of an absent key if the key may be a counter that is only read,

@@ -36,7 +36,7 @@ impl Options {
             // A counter that is only read looks like a register, so give registers the counter's
             // initial value, 0.
             Model::Counter => Options { clocks, initial: Value::Int(0), ..Options::default() },
-            Model::Kv => Options { clocks, initial: Value::text(""), ..Options::default() },
+            Model::Kv { .. } => Options { clocks, initial: Value::text(""), ..Options::default() },
             _ => Options { clocks, ..Options::default() },
         }
     }

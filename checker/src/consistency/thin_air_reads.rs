@@ -6,7 +6,7 @@
 
 use super::check::ResultAccumulator;
 use super::objects::{DataType, Object, ObjectsByKey, OperationSpan, Read, Write};
-use super::possible_sums::PossibleSums;
+use super::possible_sums::{PossibleSums, TOO_MANY_SUMS};
 use super::result::{GuaranteeResult, Violation};
 use super::write_order;
 use crate::history::value::intern::ValueId;
@@ -21,7 +21,7 @@ pub(super) fn check(objects: &ObjectsByKey<'_>, budget: &Budget) -> GuaranteeRes
                 tally.mark_unknown(|| format!("{}{why}", objects.key_prefix(object)));
                 None
             }
-            DataType::Counter => check_counter(objects, object),
+            DataType::Counter => check_counter(objects, object, &mut tally),
             DataType::Register => check_reads(objects, object)
                 .or_else(|| write_order::check_cas_sources(objects, object, &mut tally, budget)),
             _ => check_reads(objects, object),
@@ -59,6 +59,14 @@ pub(super) fn violation(
     let prefix = objects.key_prefix(object);
     let mut proof = vec![observer.id];
     let why = match (later, failed) {
+        (Some(cas), _) if objects.history.operation(cas.span.id).call() < observer.ret => {
+            proof.push(cas.span.id);
+            let place = objects.history.operation(cas.span.id).call_place();
+            let expected = objects.format_value(cas.found.unwrap_or(ValueId::NIL));
+            format!(
+                "but the cas that writes {value} ({place}) expects {expected}, which was only written later"
+            )
+        }
         (Some(later), _) => {
             proof.push(later.span.id);
             format!("but {value} was only written later: {}", objects.describe(later.span.id))
@@ -75,7 +83,11 @@ pub(super) fn violation(
 
 /// Returns a violation if a read returned a value that is no sum of additions invoked before its
 /// completion.
-fn check_counter(objects: &ObjectsByKey<'_>, object: &Object<'_>) -> Option<Violation> {
+fn check_counter(
+    objects: &ObjectsByKey<'_>,
+    object: &Object<'_>,
+    tally: &mut ResultAccumulator,
+) -> Option<Violation> {
     let mut reads: Vec<&Read<'_>> = object.reads.iter().collect();
     crate::common::sort::by_key(&mut reads, |read| read.span.ret);
     let mut additions = object.writes.iter().peekable();
@@ -84,7 +96,11 @@ fn check_counter(objects: &ObjectsByKey<'_>, object: &Object<'_>) -> Option<Viol
         while let Some(addition) = additions.next_if(|write| write.span.call < read.span.ret) {
             sums.add_optional(addition.amount);
         }
-        !sums.contains(read.number)
+        let is_sum = sums.contains(read.number);
+        if is_sum.is_none() {
+            tally.mark_unknown(|| objects.key_prefix(object) + TOO_MANY_SUMS);
+        }
+        is_sum == Some(false)
     })?;
     let (least, most) = sums.bounds();
     let why = match (least..=most).contains(&read.number) {

@@ -7,7 +7,7 @@ use crate::history::value::intern::ValueId;
 use crate::model::Call;
 use crate::model::cause::{Case, Cause, ProvenCause, Role};
 use crate::model::objects::kv::{Content, KeyOperation};
-use KeyOperation::{Append, Get};
+use KeyOperation::{Append, Extend, Get};
 
 type Op = Call<KeyOperation>;
 
@@ -60,7 +60,7 @@ fn last_put_completion(case: &Case<'_, KeyOperation>) -> Option<u32> {
 
 fn written_content(call: &Op) -> Option<&Content> {
     match &call.operation {
-        Append(content) => Some(content),
+        Append(content) | Extend(content) => Some(content),
         other => other.replacement(),
     }
 }

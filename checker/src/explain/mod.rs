@@ -317,9 +317,8 @@ fn operation_records<S: Specification>(
         if let Some(&index) = indices.get(&id) {
             part.specification.tell(&part.calls[index].operation, &mut record);
         }
-        if let Some(meaning) = meaning_of(history, history.operation(id)) {
-            record.output = format!("{meaning} {}", record.output);
-        }
+        let meaning = meaning_of(history, history.operation(id));
+        record.result_meaning = meaning.map(|meaning| meaning.to_string());
         records.push(record);
     }
     records

@@ -4,7 +4,6 @@ use super::Explanation;
 use crate::common::text::{SHOWN_MAX, difference_of_elements};
 use crate::history::operation::{History, OpId, Outcome};
 use crate::model::cause::{Cause, Evidence, Role};
-use crate::model::objects::kv::results::{MEANING_PREFIX, is_update};
 use crate::model::problem::Shortage;
 use crate::model::record::{OperationRecord, abbreviate_value};
 
@@ -317,9 +316,10 @@ pub(super) fn describe_action(record: &OperationRecord) -> String {
     let (input, output) = (abbreviate_value(&record.input), abbreviate_value(&record.output));
     let has_result = record.outcome == Outcome::Ok && record.output != record.input;
     let has_result = has_result && !matches!(&*output, "" | "nil");
-    if record.output.starts_with(MEANING_PREFIX) && is_update(&record.f) {
-        let action = describe_action(&OperationRecord { output: String::new(), ..record.clone() });
-        return format!("{action} and got {output}");
+    if let Some(meaning) = &record.result_meaning {
+        let update =
+            OperationRecord { output: String::new(), result_meaning: None, ..record.clone() };
+        return format!("{} and got {meaning} {output}", describe_action(&update));
     }
     match &*record.f {
         "read" | "r" => format!("read {output}"),

@@ -8,6 +8,7 @@ use std::io;
 
 use super::event::Process;
 use super::formats::detect::Format;
+use super::records::fragment::Fragment;
 use crate::common::text::truncate_after;
 
 /// A position in a file. Line and column are 1-based.
@@ -69,6 +70,9 @@ pub enum Problem {
          history is JSON lines, EDN, a Jepsen or Porcupine log, or history.rash; save text as UTF-8"
     )]
     Binary,
+    /// The file is an archive of the named kind.
+    #[error("this is a {0} archive; unpack it, and check the directory or the history in it")]
+    Archive(&'static str),
     /// The file contains no complete event.
     #[error("the file has no complete event; was anything recorded?")]
     Empty,
@@ -146,6 +150,8 @@ pub(crate) struct SkippedLines {
     first: u32,
     /// Excerpt of the first skipped line.
     pub(super) text: String,
+    /// The skipped records that look like operations.
+    pub(super) fragments: Vec<Fragment>,
 }
 
 /// Returns the beginning of the first line of `text`, short enough for a message.
@@ -163,6 +169,7 @@ impl SkippedLines {
             (self.first, self.text) = (line, excerpt(text));
         }
         self.lines = self.lines.saturating_add(1);
+        self.fragments.extend(Fragment::skipped(line, text));
     }
 
     /// Merges the skipped lines of a later part of the file.
@@ -171,6 +178,7 @@ impl SkippedLines {
             (self.first, self.text) = (later.first, later.text);
         }
         self.lines = self.lines.saturating_add(later.lines);
+        self.fragments.extend(later.fragments);
     }
 
     pub(super) fn warning(&self) -> Option<Warning> {
@@ -194,11 +202,6 @@ pub enum Warning {
         offset: u64,
         /// Number of bytes of the block that are present.
         bytes: u64,
-    },
-    /// The last line has no newline and may be incomplete. It was read as complete.
-    Unterminated {
-        /// Number of the last line.
-        line: u32,
     },
     /// Lines that are not events were skipped.
     Skipped {
@@ -243,11 +246,6 @@ impl fmt::Display for Warning {
                 f,
                 "the last block, {bytes} bytes from byte {offset} on, is cut off and was left out; \
                  the recorder was probably killed"
-            ),
-            Warning::Unterminated { line } => write!(
-                f,
-                "the last line, line {line}, has no newline; it was taken as complete, but may be \
-                 cut off, so delete it if the recorder was killed"
             ),
             Warning::Anonymous => f.write_str(
                 "no event has a `process` field, so each operation is treated as a separate client",

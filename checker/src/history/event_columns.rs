@@ -100,6 +100,11 @@ impl EventTimestamps {
             + self.offsets.capacity() * size_of::<u32>()
     }
 
+    /// Returns the number of events.
+    pub(super) fn len(&self) -> u32 {
+        self.offsets.len() as u32
+    }
+
     /// Returns the time of `event`, if it has one.
     pub(super) fn get(&self, event: u32) -> Option<u64> {
         let offset = self.offsets.get(event as usize).filter(|offset| **offset != NO_TIMESTAMP)?;

@@ -3,6 +3,7 @@
 //! A process may invoke a `txn` while its previous one is pending, which makes that one
 //! indeterminate. Transactions whose times are all 0 are ordered by their lines.
 
+mod editing;
 pub(crate) mod error;
 pub(crate) mod event;
 mod event_columns;

@@ -105,7 +105,7 @@ pub struct History {
     /// Client names, by process number, if the recording uses names.
     pub(crate) clients: FxHashMap<u64, Arc<str>>,
     /// The first process of each named client, by the numbers of all its processes.
-    first_processes: FxHashMap<u64, u64>,
+    pub(super) first_processes: FxHashMap<u64, u64>,
     /// Whether `ranks` leaves out the order of some [`Tie`](super::ties::Tie), and no check has chosen one.
     pub(crate) has_unordered_ties: bool,
     /// Whether the file is one line, so that each line number is the number of a record instead.
@@ -135,7 +135,7 @@ pub struct History {
 
 /// What an update of a key returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Meaning {
+pub enum Meaning {
     /// The value before the update.
     Old,
     /// The value after the update.
@@ -144,6 +144,26 @@ pub(crate) enum Meaning {
     Found,
     /// Whether the key had no value.
     Created,
+}
+
+impl Meaning {
+    pub(crate) const ALL: [Meaning; 4] =
+        [Meaning::Old, Meaning::New, Meaning::Found, Meaning::Created];
+
+    /// Returns the name in the option `results=` of the model `kv`.
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Meaning::Old => "old",
+            Meaning::New => "new",
+            Meaning::Found => "found",
+            Meaning::Created => "created",
+        }
+    }
+
+    /// Returns whether the result is true or false, and not a value of the key.
+    pub(crate) fn is_flag(self) -> bool {
+        matches!(self, Meaning::Found | Meaning::Created)
+    }
 }
 
 /// Column storage with one row per operation.
@@ -312,30 +332,6 @@ impl History {
             + info_bytes
             + errors
             + responders
-    }
-
-    /// Replaces the argument of operation `id` with its result.
-    pub(crate) fn use_result_as_argument(&mut self, id: OpId) {
-        let partial = self.info_values.get(&id.0).copied();
-        self.columns.input[id.0 as usize] = partial.unwrap_or(self.columns.output[id.0 as usize]);
-    }
-
-    /// Marks the successful operation `id` as failed.
-    pub(crate) fn mark_failed(&mut self, id: OpId) {
-        self.columns.outcome[id.0 as usize] = Outcome::Fail;
-    }
-
-    /// Makes `nil` the result of an operation.
-    pub(crate) fn forget_result(&mut self, id: OpId) {
-        self.columns.output[id.0 as usize] = ValueId::NIL;
-    }
-
-    /// Discards the result of the completed operation `id`, which becomes indeterminate.
-    pub(crate) fn mark_indeterminate(&mut self, id: OpId) {
-        let row = id.0 as usize;
-        let completion = std::mem::replace(&mut self.columns.ret[row], NEVER);
-        self.info_events.insert(id.0, self.ranks.event_at(completion));
-        (self.columns.outcome[row], self.columns.output[row]) = (Outcome::Info, ValueId::NIL);
     }
 
     pub(crate) fn values(&self) -> &ValueTable {

@@ -1,6 +1,6 @@
 //! Entry points for reading a history in any supported format, as events or directly as operations.
 //!
-//! The readers accept UTF-8 and UTF-16, field names in any letter case, indented JSON, and a prefix
+//! The readers accept UTF-8 and marked UTF-16, field names in any letter case, indented JSON, and a prefix
 //! before each event, as `journalctl` adds. In CSV, `TRUE` and `FALSE` are booleans.
 
 use std::io::{self, Read};
@@ -436,7 +436,8 @@ fn read_into_sink<S: EventSink>(
     let Parsed { mut warnings, numbers_records } = parsed.map_err(with_file_name)?;
     let mut assembled =
         assembly.finish().map_err(|problem| locate(name, problem, numbers_records))?;
-    (assembled.damage, assembled.numbers_records) = (damage.warnings(), numbers_records);
+    assembled.record_damage(damage.warnings());
+    assembled.numbers_records = numbers_records;
     if map.is_some() && format == Format::Rash {
         let note = "--map does not apply to the binary format; convert it to JSON lines first";
         assembled.notes.push(note.to_owned());

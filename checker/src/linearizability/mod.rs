@@ -41,7 +41,8 @@ pub fn check(history: &History, model: &Model, options: &Options) -> Result<Verd
     Ok(examine(history, model, options)?.verdict)
 }
 
-/// Like [`check`], but also returns statistics about the engines that were used.
+/// Like [`check`], but also returns statistics about the engines that were used. If the results of a
+/// key-value store's updates fit no meaning, the verdict is that of the one which fits longest.
 ///
 /// # Errors
 ///
@@ -57,7 +58,7 @@ pub fn examine(
     };
     let interpreted =
         meanings::with_each_meaning(history, model, check, |examined| Some(&examined.verdict))?;
-    Ok(interpreted.checked)
+    Ok(interpreted.misfit.unwrap_or(interpreted.checked))
 }
 
 /// Whether the orders of the objects are merged into the witness. Otherwise it may be empty.
@@ -90,7 +91,7 @@ pub(crate) fn examine_timed(
     let mut check = LinearizabilityCheck::new(history, &name, options, Some(stopwatch));
     check.order = order;
     let checked = match model {
-        Model::Kv if options.partition && options.engine.is_none() => {
+        Model::Kv { .. } if options.partition && options.engine.is_none() => {
             let keys = kv::recorded_keys(history)?;
             let (proved, others) =
                 easy_keys::prove(history, &keys, &check.budget, stopwatch).map_err(rejected)?;

@@ -4,25 +4,35 @@ use std::fmt;
 use std::str::FromStr;
 
 use super::objects::priority_queue::Priority;
+use crate::history::operation::Meaning;
 use crate::history::value::Value;
 
 /// Interpretation of a read that returned `nil`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum NilRead {
-    /// A `nil` result means that the object had no value. Rashomon's and etcd's recordings use this
-    /// convention.
+    /// A `nil` result means that the object had no value. If the model names an initial value, that
+    /// is also true before the first write.
     Absent,
     /// A `nil` result means that the value is unknown, so the read matches any state. Knossos uses
     /// this convention.
     Unknown,
 }
 
+/// What the updates of a key-value store return.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum UpdateResults {
+    /// Nobody said. Each meaning that the results may have is tried.
+    Unstated,
+    /// The results have these meanings, of which each function takes the one that suits it. With
+    /// none, they are not checked.
+    Stated(Vec<Meaning>),
+}
+
 /// A built-in model with its options.
 ///
 /// The text form is `name` or `name(options)`: `register`, `cas-register(0)`, `cas-register(0,
-/// nil=absent)`, `multi-register(x=0, y=0)`, `kv`, `mutex`. The initial value defaults to `nil`.
-/// Unless `nil=` is given, a read of `nil` means *absent* if the initial value is `nil`, and
-/// *unknown* otherwise, since the object is then never absent.
+/// nil=unknown)`, `multi-register(x=0, y=0)`, `kv(results=old)`, `mutex`. The initial value defaults
+/// to `nil`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Model {
@@ -48,7 +58,10 @@ pub enum Model {
         nil: NilRead,
     },
     /// A key-value store: `get`, `put`, `append`, `delete`, `cas`.
-    Kv,
+    Kv {
+        /// What the updates return.
+        results: UpdateResults,
+    },
     /// A lock that does not track its holder: `acquire`, `release`.
     Mutex,
     /// A set with per-element operations: `add`, `remove`, `contains`.
@@ -97,6 +110,9 @@ pub enum ParseModelError {
 }
 
 impl Model {
+    /// A key-value store, with nothing stated about the results of its updates.
+    pub const KV: Model = Model::Kv { results: UpdateResults::Unstated };
+
     /// The names of all models.
     pub const NAMES: [&'static str; 14] = [
         "register",
@@ -135,13 +151,23 @@ impl Model {
         }
     }
 
+    /// Returns whether a read of `nil` is treated as an unknown result.
+    pub(crate) fn treats_nil_as_unknown(&self) -> bool {
+        matches!(
+            self,
+            Model::Register { nil: NilRead::Unknown, .. }
+                | Model::CasRegister { nil: NilRead::Unknown, .. }
+                | Model::MultiRegister { nil: NilRead::Unknown, .. }
+        )
+    }
+
     /// Returns the model's name without options.
     pub fn name(&self) -> &'static str {
         match self {
             Model::Register { .. } => "register",
             Model::CasRegister { .. } => "cas-register",
             Model::MultiRegister { .. } => "multi-register",
-            Model::Kv => "kv",
+            Model::Kv { .. } => "kv",
             Model::Mutex => "mutex",
             Model::Set => "set",
             Model::GrowOnlySet => "grow-only-set",
@@ -180,10 +206,10 @@ impl FromStr for Model {
                     match parse_nil_option(option) {
                         Some(meaning) => nil = Some(meaning),
                         None if !option.contains('=') => initial = parse_scalar(option),
-                        None => return Err(unexpected(option, "cas-register(0, nil=absent)")),
+                        None => return Err(unexpected(option, "cas-register(0, nil=unknown)")),
                     }
                 }
-                let nil = nil.unwrap_or(default_nil_meaning(initial.is_nil()));
+                let nil = nil.unwrap_or(NilRead::Absent);
                 Ok(match name {
                     "register" => Model::Register { initial, nil },
                     _ => Model::CasRegister { initial, nil },
@@ -192,8 +218,20 @@ impl FromStr for Model {
             "multi-register" => {
                 let (initial, nil) = parse_initial_values(options)
                     .map_err(|option| unexpected(&option, "multi-register(x=0, y=0)"))?;
-                let nil = nil.unwrap_or(default_nil_meaning(initial.is_empty()));
+                let nil = nil.unwrap_or(NilRead::Absent);
                 Ok(Model::MultiRegister { initial, nil })
+            }
+            "kv" => {
+                let mut results = UpdateResults::Unstated;
+                // `nil` confirms that every key starts without a value.
+                let is_setting = |option: &&str| !matches!(*option, "" | "nil" | "null");
+                for option in options.split(',').map(str::trim).filter(is_setting) {
+                    let usage = "kv(results=old), or new, found, created or unchecked; for an \
+                                 initial value, begin the history with a put of it";
+                    results =
+                        parse_results_option(option).ok_or_else(|| unexpected(option, usage))?;
+                }
+                Ok(Model::Kv { results })
             }
             "priority-queue" => match options.trim() {
                 "" | "min" => Ok(Model::PriorityQueue { first: Priority::Min }),
@@ -205,9 +243,9 @@ impl FromStr for Model {
                     .ok_or_else(|| ParseModelError::UnknownModel(name.to_owned()))?;
                 match options.trim().is_empty() {
                     true => Ok(model),
-                    false if matches!(model, Model::Kv | Model::Counter) => {
+                    false if model == Model::Counter => {
                         let usage = "the name without options; for an initial value, begin the \
-                                     history with an operation that writes or adds it";
+                                     history with an operation that adds it";
                         Err(unexpected(options, usage))
                     }
                     false => Err(unexpected(options, "the name without options")),
@@ -220,7 +258,6 @@ impl FromStr for Model {
 /// Returns the model called `name`, if it is one that takes no options.
 fn model_without_options(name: &str) -> Option<Model> {
     Some(match name {
-        "kv" => Model::Kv,
         "mutex" => Model::Mutex,
         "set" => Model::Set,
         "grow-only-set" => Model::GrowOnlySet,
@@ -234,8 +271,14 @@ fn model_without_options(name: &str) -> Option<Model> {
     })
 }
 
-fn default_nil_meaning(initially_nil: bool) -> NilRead {
-    if initially_nil { NilRead::Absent } else { NilRead::Unknown }
+/// Parses `results=unchecked`, `results=old`, or several meanings such as `results=old+found`.
+fn parse_results_option(option: &str) -> Option<UpdateResults> {
+    let names = option.strip_prefix("results")?.trim_start().strip_prefix('=')?.trim();
+    if names == "unchecked" {
+        return Some(UpdateResults::Stated(Vec::new()));
+    }
+    let named = |name: &str| Meaning::ALL.into_iter().find(|meaning| meaning.name() == name.trim());
+    names.split('+').map(named).collect::<Option<_>>().map(UpdateResults::Stated)
 }
 
 fn parse_nil_option(option: &str) -> Option<NilRead> {
@@ -265,7 +308,8 @@ type MultiRegisterOptions = (Vec<(Value, Value)>, Option<NilRead>);
 fn parse_initial_values(options: &str) -> Result<MultiRegisterOptions, String> {
     let (mut initial, mut nil) = (Vec::new(), None);
     let mut rest = Vec::new();
-    for option in options.split(',').map(str::trim) {
+    // `nil` confirms that the registers start without a value.
+    for option in options.split(',').map(str::trim).filter(|it| !matches!(*it, "nil" | "null")) {
         match parse_nil_option(option) {
             Some(meaning) => nil = Some(meaning),
             None => rest.push(option),
@@ -284,25 +328,23 @@ fn parse_initial_values(options: &str) -> Result<MultiRegisterOptions, String> {
 impl fmt::Display for Model {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut options = Vec::new();
-        let (initially_nil, nil) = match self {
-            Model::Register { initial, nil } | Model::CasRegister { initial, nil } => {
+        match self {
+            Model::Register { initial, .. } | Model::CasRegister { initial, .. } => {
                 options.extend((!initial.is_nil()).then(|| initial.to_string()));
-                (initial.is_nil(), *nil)
             }
-            Model::MultiRegister { initial, nil } => {
+            Model::MultiRegister { initial, .. } => {
                 options.extend(initial.iter().map(|(key, value)| format!("{key}={value}")));
-                (initial.is_empty(), *nil)
             }
-            Model::PriorityQueue { first: Priority::Max } => {
-                return f.write_str("priority-queue(max)");
+            Model::Kv { results: UpdateResults::Stated(meanings) } => {
+                let names: Vec<&str> = meanings.iter().map(|meaning| meaning.name()).collect();
+                let names = if names.is_empty() { "unchecked".to_owned() } else { names.join("+") };
+                options.push(format!("results={names}"));
             }
-            _ => return f.write_str(self.name()),
-        };
-        if nil != default_nil_meaning(initially_nil) {
-            options.push(match nil {
-                NilRead::Absent => "nil=absent".to_owned(),
-                NilRead::Unknown => "nil=unknown".to_owned(),
-            });
+            Model::PriorityQueue { first: Priority::Max } => options.push("max".to_owned()),
+            _ => {}
+        }
+        if self.treats_nil_as_unknown() {
+            options.push("nil=unknown".to_owned());
         }
         match options.is_empty() {
             true => f.write_str(self.name()),
@@ -321,11 +363,14 @@ mod tests {
             "register",
             "register(nil=unknown)",
             "cas-register(0)",
-            "cas-register(0, nil=absent)",
+            "cas-register(0, nil=unknown)",
             "cas-register(\"none\")",
             "multi-register",
-            "multi-register(\"x\"=0, \"y\"=0, nil=absent)",
+            "multi-register(\"x\"=0, \"y\"=0, nil=unknown)",
             "kv",
+            "kv(results=old)",
+            "kv(results=new+found)",
+            "kv(results=unchecked)",
             "mutex",
             "priority-queue",
             "priority-queue(max)",
@@ -342,7 +387,7 @@ mod tests {
     fn multi_register_initial_values_parse_from_maps_and_assignments() {
         let expected = Model::MultiRegister {
             initial: vec![(Value::from("x"), Value::Int(0)), (Value::from("y"), Value::Int(1))],
-            nil: NilRead::Unknown,
+            nil: NilRead::Absent,
         };
         for text in ["({:x 0 :y 1})", "({\"x\": 0, \"y\": 1})", "(x=0,y=1)"] {
             assert_eq!(format!("multi-register{text}").parse(), Ok(expected.clone()), "{text}");
@@ -354,7 +399,7 @@ mod tests {
         let error = |text: &str| text.parse::<Model>().expect_err(text).to_string();
         assert!(error("regster").contains("cas-register"));
         assert!(error("cas-register(0").contains("parenthesis"));
-        assert!(error("cas-register(init=0)").contains("cas-register(0, nil=absent)"));
+        assert!(error("cas-register(init=0)").contains("cas-register(0, nil=unknown)"));
         assert!(error("kv(3)").contains("kv"));
         assert!(error("multi-register(x)").contains("x=0"));
     }

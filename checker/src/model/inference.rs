@@ -4,9 +4,10 @@
 //! write and a read of scalar values, and a counter needs a read of an integer. This module also
 //! detects histories in which no result depends on the state, and which therefore test nothing.
 
-use super::built_in::{Model, NilRead};
+use super::built_in::Model;
 use super::objects::counter::returns_sum;
 use super::objects::kv::found_nothing;
+use super::objects::kv::results::has_meaningful_results;
 use crate::history::operation::{History, Operation, Outcome};
 use crate::history::value::Value;
 use crate::history::value::intern::ValueId;
@@ -180,7 +181,6 @@ impl<'h> FunctionUsage<'h> {
                 }
                 "kv" => {
                     let lists = ValueTypes::SCALAR.or(ValueTypes::LIST);
-                    let is_named = self.has(&["get", "put", "append", "delete"]);
                     let has_update = self.has(WRITE_FUNCTIONS) || self.has(&["append", "cas"]);
                     let has_observer = self.has(READ_FUNCTIONS) || has("cas");
                     // A delete is an update, and its result may be an observation.
@@ -190,8 +190,7 @@ impl<'h> FunctionUsage<'h> {
                         true => results(READ_FUNCTIONS).is_subset_of(lists),
                         false => is_plain(),
                     };
-                    is_named
-                        && is_complete
+                    is_complete
                         && has_valid_values
                         && arguments(&["cas"]).is_subset_of(ValueTypes::LIST)
                 }
@@ -212,11 +211,38 @@ impl<'h> FunctionUsage<'h> {
 /// Returns the functions that `model` supports, including aliases.
 pub(super) fn supported_functions(model: &str) -> &'static [&'static str] {
     match model {
-        "register" => &["read", "r", "write", "w"],
-        "cas-register" => &["read", "r", "write", "w", "cas"],
+        "register" => &["read", "r", "get", "write", "w", "put"],
+        "cas-register" => &["read", "r", "get", "write", "w", "put", "cas"],
         "kv" => &["get", "read", "r", "put", "write", "w", "append", "delete", "cas"],
         _ => Model::operations(model),
     }
+}
+
+/// Returns whether to check a history that fits `kv` as that, and not as registers. The names of its
+/// functions decide only if both models give the same verdict.
+fn is_better_as_kv(history: &History, usage: &FunctionUsage<'_>) -> bool {
+    if usage.has(&["append", "delete"]) || has_meaningful_results(history) {
+        return true;
+    }
+    let Some(empty) = history.values().find(&Value::text("")) else {
+        return usage.has(&["get", "put"]);
+    };
+    // In `kv`, `""` stands for a missing key. It does not if the store reports those as `nil`.
+    let (mut writes_empty, mut observes_nil) = (false, false);
+    for operation in history.operations() {
+        let is_ok = operation.outcome() == Outcome::Ok;
+        match (operation.f(), history.values().items(operation.input_id())) {
+            ("cas", Some(&[expected, new])) => {
+                writes_empty |= new == empty;
+                observes_nil |= expected == ValueId::NIL;
+            }
+            ("read" | "r" | "get", _) => {
+                observes_nil |= is_ok && operation.output_id() == ValueId::NIL;
+            }
+            _ => writes_empty |= operation.input_id() == empty,
+        }
+    }
+    !(writes_empty && observes_nil)
 }
 
 /// Models that can be inferred, from most to least specific. If a history fits several, the first
@@ -243,7 +269,10 @@ impl Model {
     /// results. Returns `None` if no model clearly fits.
     pub fn suggest(history: &History) -> Option<Model> {
         let usage = FunctionUsage::of(history);
-        INFERENCE_ORDER.into_iter().find(|model| usage.fits_model(model))?.parse().ok()
+        let fits = |model: &&str| {
+            usage.fits_model(model) && (*model != "kv" || is_better_as_kv(history, &usage))
+        };
+        INFERENCE_ORDER.into_iter().find(fits)?.parse().ok()
     }
 
     /// Returns the names of the models that support all functions in `history`, regardless of
@@ -290,16 +319,6 @@ impl Model {
             }
             _ => true,
         }
-    }
-
-    /// Returns whether a read of `nil` is treated as an unknown result.
-    fn treats_nil_as_unknown(&self) -> bool {
-        matches!(
-            self,
-            Model::Register { nil: NilRead::Unknown, .. }
-                | Model::CasRegister { nil: NilRead::Unknown, .. }
-                | Model::MultiRegister { nil: NilRead::Unknown, .. }
-        )
     }
 }
 

@@ -382,7 +382,7 @@ impl Model {
             Model::MultiRegister { initial, nil } => {
                 Ok(visitor.visit(objects::multi_register::decode_parts(history, initial, *nil)?))
             }
-            Model::Kv => Ok(visitor.visit(objects::kv::decode_parts(history)?)),
+            Model::Kv { .. } => Ok(visitor.visit(objects::kv::decode_parts(history)?)),
             Model::Mutex => Ok(visitor.visit(objects::mutex::decode_parts(history)?)),
             Model::Set => Ok(visitor.visit(objects::set::decode_parts(history)?)),
             Model::GrowOnlySet => Ok(visitor.visit(objects::grow_only_set::decode_parts(history)?)),

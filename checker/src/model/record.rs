@@ -25,6 +25,9 @@ pub struct OperationRecord {
     pub input: String,
     /// The operation's result as text, or `nil` if it is not known.
     pub output: String,
+    /// What the result of an update was checked as, such as `the old value`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub result_meaning: Option<String>,
     /// Whether the operation is ok, failed or indeterminate.
     pub outcome: Outcome,
     /// Location of the invocation in the history.
@@ -49,6 +52,7 @@ impl OperationRecord {
             key: operation.key().as_ref().map(crate::history::key_name),
             input: operation.input().to_string(),
             output: operation.output().to_string(),
+            result_meaning: None,
             outcome: operation.outcome(),
             call: operation.call_place(),
             ret: operation.return_place(),

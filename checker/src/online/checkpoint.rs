@@ -43,7 +43,7 @@ struct RegisterOp<'a> {
 /// Summary of a register's history that determines which later operations are legal.
 #[derive(Debug)]
 pub(super) struct Checkpoint {
-    /// Possible values of the register.
+    /// Possible values of the register. There are none if it still has its named initial value.
     pub(super) values: Vec<Value>,
     /// Events of the indeterminate operations that may still take effect.
     pub(super) pending: Vec<Event>,
@@ -98,7 +98,7 @@ pub(super) fn summarise_events(
         .filter(|operation| operation.ret >= last)
         .filter_map(|operation| operation.writes);
     let untouched = last.is_none().then_some(initial);
-    let mut candidates: Vec<&Value> = latest.chain(seen).chain(untouched).collect();
+    let mut candidates: Vec<&Value> = latest.chain(seen.iter().copied()).chain(untouched).collect();
     candidates.sort_unstable_by_key(|value| value.to_string());
     candidates.dedup();
     if candidates.iter().any(|value| value.is_nil()) && nil == NilRead::Unknown {
@@ -107,6 +107,12 @@ pub(super) fn summarise_events(
     pending.sort_unstable();
     let is_independent_of_pending =
         pending.is_empty() || succeeded.iter().all(|operation| !operation.is_mismatch);
+    // A named initial value differs from the same value once written: only the first reads as `nil`.
+    if last.is_none() && !initial.is_nil() {
+        let pending = pending.into_iter().map(|index| events[index].clone()).collect();
+        let is_unwritten = seen.is_empty() && is_independent_of_pending;
+        return Ok(is_unwritten.then_some(Checkpoint { values: Vec::new(), pending }));
+    }
     let others =
         events.iter().enumerate().filter(|(index, _)| pending.binary_search(index).is_err());
     let others: Vec<Event> = match is_independent_of_pending {
@@ -170,7 +176,7 @@ fn pair_events(events: &[Event]) -> Vec<RegisterOp<'_>> {
         if event.kind == EventType::Invoke {
             let (reads, writes) = match (&*event.f, value.as_list()) {
                 ("cas", Some([expected, new])) => (Some(expected), Some(new)),
-                ("write" | "w", _) => (None, Some(value)),
+                ("write" | "w" | "put", _) => (None, Some(value)),
                 _ => (None, None),
             };
             let writes = writes.filter(|_| reads != writes);
@@ -192,7 +198,7 @@ fn pair_events(events: &[Event]) -> Vec<RegisterOp<'_>> {
         if event.kind == EventType::Ok {
             operation.ret = Some(index);
             match &*event.f {
-                "read" | "r" => operation.reads = Some(value),
+                "read" | "r" | "get" => operation.reads = Some(value),
                 "cas" if *value == Value::Bool(false) => {
                     (operation.reads, operation.writes, operation.is_mismatch) = (None, None, true);
                 }
@@ -205,7 +211,7 @@ fn pair_events(events: &[Event]) -> Vec<RegisterOp<'_>> {
 
 /// Returns concurrent synthetic writes after which the register can hold any of `values`.
 pub(super) fn initial_writes(key: Option<&Value>, values: &[Value], model: &Model) -> Vec<Event> {
-    if values.iter().all(|value| value == initial_value(model).0) {
+    if initial_value(model).0.is_nil() && values.iter().all(Value::is_nil) {
         return Vec::new();
     }
     let write = |kind| {

@@ -269,7 +269,7 @@ impl KeyHistory {
     /// Adds a completion. Failed operations and indeterminate reads impose no constraints, so they
     /// are removed instead.
     fn on_completion(&mut self, event: &Event) {
-        let is_read = matches!(&*event.f, "read" | "r");
+        let is_read = matches!(&*event.f, "read" | "r" | "get");
         if event.kind == EventType::Ok || event.kind == EventType::Info && !is_read {
             return self.events.push(event.clone());
         }

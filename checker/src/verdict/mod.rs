@@ -23,6 +23,7 @@
 mod advice;
 pub(crate) mod check;
 pub(crate) mod counterexample;
+mod doubts;
 pub(crate) mod error;
 pub(crate) mod finding;
 pub(crate) mod guarantees;

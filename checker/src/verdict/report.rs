@@ -13,6 +13,7 @@ use super::finding::{Finding, FindingKind, Findings, VerdictKind};
 use super::guarantees::{self, LINEARIZABLE, Row, Status};
 use super::input::subject::Subject;
 use super::outcomes::Outcomes;
+use crate::common::text::one_line;
 use crate::engines::witness::Witness;
 use crate::history::operation::{History, Meaning};
 use crate::history::records::numbering::in_records;
@@ -222,6 +223,22 @@ impl Report {
     /// Adds a finding that the history does not record, and updates the verdict.
     pub fn add(&mut self, finding: Finding) {
         self.findings.add(finding);
+        self.update_verdict();
+    }
+
+    /// Makes the verdict UNKNOWN, because it depends on `subject`: another reading of the history has
+    /// another verdict.
+    pub fn mark_doubtful(&mut self, subject: &str) {
+        let why = one_line(format!("whether there is a violation depends on {subject}"));
+        let decisive = guarantees::first_violated(&self.guarantees)
+            .or(guarantees::undecided(&self.guarantees));
+        let doubted = decisive.map_or(Status::Held, |row| row.verdict);
+        for row in self.guarantees.iter_mut().filter(|row| row.verdict == doubted) {
+            let (guarantee, why) = (row.guarantee.clone(), Some(why.clone()));
+            *row = Row { guarantee, why, ..Row::new("", row.given, Status::Unknown) };
+        }
+        (self.counterexample, self.witness, self.hint) = (None, None, None);
+        (self.orders, self.proof) = (Vec::new(), String::new());
         self.update_verdict();
     }
 

@@ -25,7 +25,7 @@ use crate::history::loading::rotated::Rotated;
 use crate::history::operation::History;
 use crate::history::parsing::whole_text::Interpretation;
 use crate::history::read::{LoadError, Loaded, ReadOptions, load_interpreted};
-use crate::model::built_in::Model;
+use crate::model::built_in::{Model, UpdateResults};
 use crate::transactions::elle_models::ElleLevel;
 use crate::transactions::input::read::{self, is_compact_text};
 use crate::transactions::level::{Isolation, Level, Order};
@@ -48,7 +48,6 @@ pub struct Spec {
     pub(super) program: Option<ModelProgram>,
     pub(super) guarantees: Option<Guarantees>,
     pub(super) clocks: Option<Clocks>,
-    has_unstated_clocks: bool,
     pub(super) levels: Vec<Level>,
     pub(super) elle_levels: Vec<ElleLevel>,
     /// The model of the system's workload, and the guarantees that the system claims.
@@ -117,18 +116,11 @@ impl Spec {
         Spec { guarantees: guarantees.into(), ..self }
     }
 
-    /// Sets the kind of clocks that the store uses to order writes.
+    /// Sets the kind of clocks that the store uses to order writes. Unless this or the
+    /// [guarantees](Self::guarantees) name them, a violation that needs perfect clocks is undecided.
     #[must_use]
     pub fn clocks(self, clocks: impl Into<Option<Clocks>>) -> Self {
         Spec { clocks: clocks.into(), ..self }
-    }
-
-    /// Declares that the [guarantees](Self::guarantees) say nothing about the store's clocks, unless
-    /// they name imperfect ones. Unless [`clocks`](Self::clocks) states them,
-    /// a violation that needs perfect clocks is then undecided, as in `rashomon check`.
-    #[must_use]
-    pub fn unstated_clocks(self) -> Self {
-        Spec { has_unstated_clocks: true, ..self }
     }
 
     /// Adds isolation levels that transactions must satisfy, in place of strict serializability.
@@ -190,7 +182,7 @@ impl Spec {
     /// A `history` can record that.
     pub(super) fn stated_clocks(&self, history: &History) -> Option<Clocks> {
         let is_recorded = history.named_events().iter().any(|event| &*event.f == UNSTATED_CLOCKS);
-        let is_unstated = is_recorded || self.has_unstated_clocks && self.system.is_none();
+        let is_unstated = is_recorded || self.system.is_none();
         let required = self.required();
         let is_open = is_unstated && self.clocks.is_none() && required.leave_clocks_open();
         (!is_open).then_some(required.clocks)
@@ -199,8 +191,8 @@ impl Spec {
     /// Takes from `other`, which has the same required guarantees, whether their clocks were stated.
     #[cfg(feature = "stream")]
     pub(super) fn with_clocks_of(self, other: &Spec) -> Self {
-        let has_unstated_clocks = other.stated_clocks(&History::default()).is_none();
-        Spec { clocks: other.clocks, has_unstated_clocks, ..self }
+        let guarantees = Some(self.required());
+        Spec { guarantees, clocks: other.clocks, system: other.system.clone(), ..self }
     }
 
     /// Reads a file and checks it. `path` may also be a report directory of etcd's robustness tests.
@@ -309,28 +301,16 @@ impl Spec {
             && self.model.as_ref().is_none_or(ModelChoice::is_transactional)
     }
 
-    /// Returns the format whose conventions, such as the meaning of `nil`, apply to the history.
-    /// JSON with more than plain events was not written by Jepsen.
-    fn format_for_conventions(&self, history: &History, format: Format) -> Format {
-        let is_foreign =
-            self.map.is_some() || history.reading.is_foreign || history.unused.has_status_field();
-        if is_foreign && format == Format::Json { Format::Jsonl } else { format }
-    }
-
     /// Returns the model that was set explicitly or by [`Self::system`], without detecting one from
     /// the operations.
-    pub(super) fn configured_subject(&self, history: &History, format: Format) -> Option<Subject> {
-        let chosen = self.model.as_ref().and_then(|choice| {
-            choice.resolve(history, self.format_for_conventions(history, format))
-        });
+    pub(super) fn configured_subject(&self, history: &History) -> Option<Subject> {
+        let chosen = self.model.as_ref().and_then(|choice| choice.resolve(history));
         chosen.or_else(|| self.system.as_ref().map(|(subject, _)| subject.clone()))
     }
 
     /// Returns the model that was set, or else the one detected from the operations.
-    pub(super) fn subject(&self, history: &History, format: Format) -> Option<Subject> {
-        let subject = self
-            .configured_subject(history, format)
-            .or_else(|| detect::suggest(history, self.format_for_conventions(history, format)));
+    pub(super) fn subject(&self, history: &History) -> Option<Subject> {
+        let subject = self.configured_subject(history).or_else(|| detect::suggest(history));
         match subject {
             Some(Subject::Transactions(_)) => subject,
             // The user asked for isolation levels, so treat the history as transactions even if it
@@ -338,7 +318,7 @@ impl Spec {
             _ if self.has_requested_levels() => {
                 Some(Subject::Transactions(Transactions::RwRegister))
             }
-            _ => subject,
+            _ => subject.map(|subject| self.strengthened(subject)),
         }
     }
 
@@ -357,9 +337,15 @@ impl Spec {
         }
     }
 
-    /// Returns whether the model says that the results of updates prove nothing.
-    pub(super) fn ignores_results(&self) -> bool {
-        self.model.as_ref().is_some_and(|choice| choice.ignores_results)
+    /// Returns whether the model says what updates return.
+    pub(super) fn states_results(&self) -> bool {
+        let subject = self.model.as_ref().and_then(ModelChoice::subject);
+        matches!(subject, Some(Subject::Object(Model::Kv { results: UpdateResults::Stated(_) })))
+    }
+
+    /// Returns whether the model says with which value the objects start.
+    pub(super) fn names_initial_value(&self) -> bool {
+        self.model.as_ref().is_some_and(ModelChoice::names_initial_value)
     }
 
     /// Returns whether the user requested any isolation levels.
@@ -445,7 +431,7 @@ impl Spec {
         let given = self.guarantees.as_ref().or(self.system.as_ref().map(|(_, given)| given));
         let given = given.cloned().unwrap_or_else(Guarantees::linearizable);
         let given = match &self.system {
-            Some((_, claimed)) if self.has_unstated_clocks => given.with_default_clocks(claimed),
+            Some((_, claimed)) => given.with_default_clocks(claimed),
             _ => given,
         };
         Guarantees { clocks: self.clocks.unwrap_or(given.clocks), ..given }

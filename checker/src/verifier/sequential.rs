@@ -74,7 +74,7 @@ mod tests {
             [(&[0, 2, 1][..], true), (&[0, 2], false), (&[0, 1, 2], false), (&[1, 0, 2], false)]
         {
             let order: Vec<OpId> = order.iter().copied().map(OpId).collect();
-            let accepted = verify_sequential(&history, &Model::Kv, &order).unwrap();
+            let accepted = verify_sequential(&history, &Model::KV, &order).unwrap();
             assert_eq!(accepted.is_some(), expected, "{order:?}");
         }
     }

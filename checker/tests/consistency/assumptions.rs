@@ -14,7 +14,7 @@ const SESSIONS: &str = "read-your-writes,monotonic-reads,monotonic-writes,writes
 /// Checks the operations in `text`, separated by semicolons, as `rashomon check` does.
 fn check(text: &str, guarantees: &str, clocks: Option<&str>) -> Report {
     let (ops, end) = parse(&text.replace(';', "\n"));
-    let spec = Spec::new().guarantees(guarantees.parse::<Guarantees>().unwrap()).unstated_clocks();
+    let spec = Spec::new().guarantees(guarantees.parse::<Guarantees>().unwrap());
     let clocks: Option<Clocks> = clocks.map(|clocks| clocks.parse().unwrap());
     spec.clocks(clocks).check(history(&ops, end)).unwrap()
 }
@@ -96,8 +96,7 @@ fn equal_times_keep_the_order_of_a_client_at_one_node() {
                  4;n1;read;y;2;4;5
                  4;n1;read;y;2;6;7";
     let spec = Spec::new().guarantees("monotonic-reads".parse::<Guarantees>().unwrap());
-    let report =
-        spec.unstated_clocks().check_reader(table.replace(' ', "").as_bytes(), "ties.csv").unwrap();
+    let report = spec.check_reader(table.replace(' ', "").as_bytes(), "ties.csv").unwrap();
     assert_report(&report, VerdictKind::Violation, "--clocks unknown drops that)");
 }
 

@@ -51,6 +51,13 @@ fn the_name_of_the_initial_value_changes_no_consistency_model() {
         // The generator never uses -1, often writes 1, and only reads 99.
         let initial = Value::Int([-1, 1, 99][seed as usize % 3]);
         let renamed = exchange_nil(&ops, &initial);
+        // A read of nil may also be one of a named initial value.
+        if renamed
+            .iter()
+            .any(|op| op.output.is_nil() || op.input.as_list().is_some_and(|it| it[0].is_nil()))
+        {
+            continue;
+        }
         let expected = check(&history(&ops, None), &models, &Options::default());
         let options = Options { initial, ..Options::default() };
         for (row, expected) in
@@ -195,9 +202,9 @@ fn the_spelling_of_an_empty_value_does_not_change_the_data_type() {
     let empty_text = [Value::Nil, Value::text(""), Value::list([])];
     let zero = [Value::Nil, Value::Int(0)];
     for (model, f, input, spellings) in [
-        (Model::Kv, "write", Value::text(""), &empty_text[..]),
-        (Model::Kv, "write", Value::list([]), &empty_text),
-        (Model::Kv, "append", Value::text(""), &empty_text),
+        (Model::KV, "write", Value::text(""), &empty_text[..]),
+        (Model::KV, "write", Value::list([]), &empty_text),
+        (Model::KV, "append", Value::text(""), &empty_text),
         (Model::Counter, "add", Value::Int(0), &zero),
         (Model::Counter, "increment", Value::Int(0), &zero),
     ] {
@@ -216,7 +223,7 @@ fn the_spelling_of_an_empty_value_does_not_change_the_data_type() {
 
 #[test]
 fn a_healthy_key_does_not_hide_a_lost_append() {
-    let options = Options::of(&Model::Kv, Clocks::PERFECT);
+    let options = Options::of(&Model::KV, Clocks::PERFECT);
     let [a, b, empty] = ["a", "b", ""].map(Value::text);
     let list = Value::list([a.clone()]);
     for (first, kind) in [(&a, EventType::Ok), (&empty, EventType::Ok), (&empty, EventType::Fail)] {

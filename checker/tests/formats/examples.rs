@@ -290,7 +290,7 @@ fn a_truncated_last_line_is_a_warning() {
     let log = "0\t:invoke\t:read\tnil\n0\t:ok\t:re";
     assert_eq!(read(log).warnings, [Warning::CutOff { line: 2 }]);
     let log = "0\t:invoke\t:write\t1\n0\t:ok\t:write\t1";
-    assert_eq!(read(log).warnings, [Warning::Unterminated { line: 2 }]);
+    assert_eq!(read(log).warnings, []);
 }
 
 #[test]
@@ -369,6 +369,16 @@ fn errors_name_the_position_and_the_problem() {
 }
 
 #[test]
+fn an_archive_is_named_as_one() {
+    let tar = [&[b'x'; 257][..], b"ustar\0"].concat();
+    for (bytes, kind) in
+        [(&b"PK\x03\x04\x00\xff\xfe"[..], "a zip archive"), (&tar, "a tar archive")]
+    {
+        assert!(error(bytes).contains(kind), "{}", error(bytes));
+    }
+}
+
+#[test]
 fn binary_files_are_rejected() {
     let good = "{\"process\":0,\"type\":\"invoke\",\"f\":\"read\"}\n".repeat(3);
     let edn = "{:process 0, :type :invoke, :f :read}\n".repeat(3);
@@ -377,7 +387,6 @@ fn binary_files_are_rejected() {
                     save text as UTF-8";
     for (bytes, place) in [
         (b"\x7fELF\x02\x01\x01\0\0\0".to_vec(), "history"),
-        (b"PK\x03\x04\x00\xff\xfe".to_vec(), "history"),
         ([good.as_bytes(), b"{\"f\":\"\xff\xfe\"}\n"].concat(), "history:4:7"),
         ([good.as_bytes(), b"\0\0\0\0\n"].concat(), "history:4:1"),
         ([good.as_bytes(), b"{\"f\":\"\0\n"].concat(), "history:4:7"),

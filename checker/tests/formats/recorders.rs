@@ -92,27 +92,32 @@ fn every_step_that_can_show_a_violation_tests_a_multi_register() {
 
 #[test]
 fn the_hint_about_reads_of_nil_keeps_the_initial_values() {
-    let register = ["0 ok read nil 0", "0 ok read nil nil"];
-    let apostrophe = ["0 ok read nil \"it's\"", "0 ok read nil nil"];
-    let transactions =
-        ["0 ok txn [[:r,:x,nil]] [[:r,:x,0]]", "0 ok txn [[:r,:x,nil]] [[:r,:x,nil]]"];
-    for (model, [initial, absent]) in [
-        ("register(0)", register),
-        ("cas-register(0)", register),
-        ("register(\"it's\")", apostrophe),
-        ("multi-register(x=0)", transactions),
+    for (model, value) in [
+        ("register(0)", "0"),
+        ("cas-register(0)", "0"),
+        ("register(\"it's\")", "\"it's\""),
+        ("multi-register(x=0)", "0"),
     ] {
-        let both = format!("{initial}; {absent}");
-        let hint = check(model, &both).expect("a report").hint.expect("a hint");
-        let suggested = pasted_model(&hint).expect("a model");
-        expect(&suggested, initial, Valid, "");
-        expect(&suggested, &both, Violation, "");
+        let [initial, absent] = [value, "nil"].map(|value| read_and_write(model, value).0);
+        expect(model, &format!("{initial}; {absent}; {initial}"), Valid, "");
+        let lost = format!("{initial}; {}; {absent}", read_and_write(model, "1").1);
+        let report = check(model, &lost).expect("a report");
+        assert_eq!(report.verdict(), Violation, "{model}");
+        expect(&pasted_model(&report.hint.expect("a hint")).expect("a model"), &lost, Valid, "");
     }
 }
 
-/// Returns the argument that `--model` gets if the end of `hint` is pasted into a shell.
+/// Returns the message of the undecided check of `history` as `model`.
+fn doubt(model: &str, history: &str) -> String {
+    let report = check(model, history).expect("a report");
+    assert_eq!(report.verdict(), Unknown, "{history}: {}", report.why());
+    report.why().to_owned()
+}
+
+/// Returns the argument that `--model` gets if the advice in `hint` is pasted into a shell.
 fn pasted_model(hint: &str) -> Option<String> {
     let (_, argument) = hint.split_once("use --model ")?;
+    let argument = argument.split(", and otherwise").next()?;
     let script = format!("printf %s {argument}");
     let shell = Command::new("sh").args(["-c", &script]).output().expect("a shell");
     assert!(shell.status.success(), "{hint}");
@@ -138,7 +143,7 @@ fn following_the_hint_about_an_initial_value_makes_the_history_valid() {
         for value in expressible.into_iter().chain(others) {
             let (read, write) = read_and_write(model, value);
             let history = format!("{read}; {}", read_and_write(model, "1").1);
-            let hint = check(model, &history).expect("a report").hint.expect("a hint");
+            let hint = doubt(model, &history);
             if let Some(suggested) = pasted_model(&hint) {
                 expect(&suggested, &history, Valid, "");
             } else {
@@ -159,7 +164,7 @@ fn only_the_first_step_on_a_register_shows_its_initial_value() {
         ("[:r,:x,0],[:w,:x,1],[:r,:x,1]", "\"x\"=0"),
     ] {
         let history = format!("0 ok txn [{steps}] [{steps}]");
-        let hint = check("multi-register", &history).expect("a report").hint.expect("a hint");
+        let hint = doubt("multi-register", &history);
         let suggested = pasted_model(&hint).expect("a model");
         assert_eq!(suggested, format!("multi-register({initial})"));
         expect(&suggested, &history, Valid, "");
@@ -181,14 +186,10 @@ fn no_initial_values_are_suggested_if_the_violation_would_remain() {
 }
 
 #[test]
-fn hints_add_the_initial_values_of_registers_one_transaction_at_a_time() {
+fn the_initial_values_of_all_registers_are_named_at_once() {
     let transactions = ["[:w,:w,1]", "[:r,:w,1],[:r,:x,0]", "[:r,:x,0],[:r,:y,5]", "[:r,:z,7]"];
     let history = transactions.map(|steps| format!("0 ok txn [{steps}] [{steps}]")).join("; ");
-    let mut model = "multi-register".to_owned();
-    for _ in ["x", "y", "z"] {
-        let hint = check(&model, &history).expect("a report").hint.expect("a hint");
-        model = pasted_model(&hint).expect("a model");
-    }
+    let model = pasted_model(&doubt("multi-register", &history)).expect("a model");
     assert_eq!(model, r#"multi-register("x"=0, "y"=5, "z"=7)"#);
     expect(&model, &history, Valid, "");
 }
@@ -197,13 +198,15 @@ fn hints_add_the_initial_values_of_registers_one_transaction_at_a_time() {
 fn following_the_hint_about_an_initial_value_keeps_the_meaning_of_nil() {
     for name in ["register", "cas-register", "multi-register"] {
         for (nil, verdict) in [("absent", Violation), ("unknown", Valid)] {
-            let model = format!("{name}(nil={nil})");
             let [initial, lost] = ["0", "nil"].map(|value| read_and_write(name, value).0);
-            let history = format!("{initial}; {}; {lost}", read_and_write(name, "1").1);
-            let hint = check(&model, &history).expect("a report").hint.expect("a hint");
-            let suggested = pasted_model(&hint).expect("a model");
-            expect(&suggested, &initial, Valid, "");
-            expect(&suggested, &history, verdict, "");
+            let suggested =
+                pasted_model(&doubt(&format!("{name}(nil={nil})"), &initial)).expect("a model");
+            expect(
+                &suggested,
+                &format!("{initial}; {}; {lost}", read_and_write(name, "1").1),
+                verdict,
+                "",
+            );
         }
     }
 }
@@ -254,7 +257,10 @@ fn completions_alone_do_not_show_that_an_object_is_linearizable() {
     for (read, verdict) in [(1, Unknown), (3, Violation)] {
         let event = |step: &str| format!("{{:process 0 :type :ok :f :txn :value [[{step}]]}}\n");
         let text = [":write :x 1", ":write :x 2", &format!(":read :x {read}")].map(event).concat();
-        let report = Spec::new().check_reader(text.as_bytes(), "history").expect(&text);
+        let report = Spec::new()
+            .model(Some("multi-register(nil)".parse().unwrap()))
+            .check_reader(text.as_bytes(), "history")
+            .expect(&text);
         assert_eq!(report.verdict(), verdict, "{}", report.why());
     }
 }

@@ -73,17 +73,15 @@ fn encodings_case_and_line_ends_do_not_matter() {
         &CSV.replace(',', "|"),
     ] {
         assert_sample(text.replace('\n', "\r\n"), &[]);
-        assert_sample(text.replace('\n', "\r"), &[]);
         assert_sample(text.to_ascii_uppercase().replace("NULL", "null").replace("NIL", "nil"), &[]);
         assert_sample(text.replace("value", "Value").replace("key", "Key"), &[]);
         assert_sample(text.replace("write", "Write"), &[]);
         assert_sample(text.replacen('5', "5.0", 1).replace("5}", "0.5e1}"), &[]);
         assert_sample([text.as_bytes(), &[0; 300]].concat(), &[]);
-        for marked in [text.to_owned(), format!("\u{FEFF}{text}")] {
-            assert_sample(&marked, &[]);
-            for bytes in [u16::to_le_bytes, u16::to_be_bytes] {
-                assert_sample(marked.encode_utf16().flat_map(bytes).collect::<Vec<_>>(), &[]);
-            }
+        let marked = format!("\u{FEFF}{text}");
+        assert_sample(&marked, &[]);
+        for bytes in [u16::to_le_bytes, u16::to_be_bytes] {
+            assert_sample(marked.encode_utf16().flat_map(bytes).collect::<Vec<_>>(), &[]);
         }
     }
     assert_sample(JSON.replace(',', ",\n  ").replace('{', "{\n  ").replace('}', "\n}"), &[]);

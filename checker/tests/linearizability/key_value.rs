@@ -125,7 +125,7 @@ fn every_subset_of_operations_matches_the_definition() {
             let options = Options { engine, ..Options::default() };
             let context = format!("seed {seed} of {functions:?}");
             let verdict =
-                assert_matches_oracle(&history(&ops, None), &Model::Kv, &options, &context);
+                assert_matches_oracle(&history(&ops, None), &Model::KV, &options, &context);
             assert_eq!(verdict, expected, "{context}");
             violations += u64::from(!expected);
         }
@@ -139,8 +139,8 @@ fn every_subset_of_operations_matches_the_definition() {
 fn a_long_history_of_any_subset_is_detected_and_decided() {
     for functions in subsets().filter(|functions| functions.len() > 2) {
         let history: History = history(&generate(&functions, 600, 0.0, 1), None);
-        assert_eq!(Model::suggest(&history), Some(Model::Kv), "{functions:?}");
-        let verdict = linearizability::check(&history, &Model::Kv, &Options::default()).unwrap();
+        assert_eq!(Model::suggest(&history), Some(Model::KV), "{functions:?}");
+        let verdict = linearizability::check(&history, &Model::KV, &Options::default()).unwrap();
         assert!(matches!(verdict, Verdict::Valid(_)), "{functions:?}: {verdict:?}");
     }
 }

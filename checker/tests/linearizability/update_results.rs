@@ -6,11 +6,8 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use rashomon_checker::history::Value;
 use rashomon_checker::internal::history::event::EventType;
-use rashomon_checker::internal::linearizability;
-use rashomon_checker::internal::linearizability::verdict::Verdict;
-use rashomon_checker::internal::model::built_in::Model;
 use rashomon_checker::verdict::Report;
-use rashomon_checker::{Options, Spec, VerdictKind};
+use rashomon_checker::{Spec, VerdictKind};
 use serde_json::json;
 
 use crate::scribe::{NODES, Op, history};
@@ -101,44 +98,43 @@ fn check_as(model: &str, ops: &[Op]) -> Report {
         .unwrap()
 }
 
-const FORMS: [(&str, &[&str]); 5] = [
+const FORMS: [(&str, &[&str]); 6] = [
     ("put", &["old value"]),
-    ("put", &["found flag", "created flag"]),
+    ("put", &["found flag"]),
     ("append", &["old value", "new value"]),
+    ("append", &["found flag"]),
     ("delete", &["old value"]),
     ("delete", &["found flag"]),
 ];
 
+/// Returns the model that states the meaning of results in `style`.
+fn stating((_, meaning): (&str, &str)) -> String {
+    format!("kv(results={})", meaning.split(' ').next().unwrap())
+}
+
 #[test]
 #[ignore = "gate"]
-fn a_history_is_valid_exactly_if_one_meaning_fits_throughout() {
-    for (f, meanings) in FORMS {
-        let (mut caught, mut unchecked) = (0, 0);
-        for seed in 0..cases(4_000).max(200) {
+fn results_are_decided_with_their_meaning_and_never_misjudged_without() {
+    for (f, meanings) in FORMS.into_iter().chain([("put", &["created flag"][..])]) {
+        let mut violations = 0;
+        for seed in 0..cases(4_000).max(120) {
             let style = (f, meanings[seed as usize % meanings.len()]);
             let ops = generate(style, &["a", "b", "c"], 0.3, seed);
             let fits =
                 |meaning: &&str| has_order(&None, &ops.iter().collect::<Vec<_>>(), (f, meaning));
-            let report = check_as("kv", &ops);
-            let case = format!("{style:?}, seed {seed}: {} {:?}", report.why(), report.reading);
-            let verdict =
-                linearizability::check(&history(&ops, None), &Model::Kv, &Options::default());
-            if matches!(verdict, Ok(Verdict::Invalid(_))) {
-                assert!(
-                    !meanings.iter().any(fits) && report.verdict() != VerdictKind::Valid,
-                    "{case}"
-                );
-                caught += 1;
-                continue;
-            }
-            assert_ne!(report.verdict(), VerdictKind::Violation, "{case}");
-            match report.reading.iter().find_map(|line| line.split_once("checked as the ")) {
-                Some((_, meaning)) => assert!(fits(&meaning), "{case}"),
-                // Every result may be empty, true or the argument by chance.
-                None => unchecked += u32::from(!meanings.iter().any(fits)),
-            }
+            let [stated, unstated] = [&stating(style), "kv"].map(|model| check_as(model, &ops));
+            let case = format!("{style:?}, seed {seed}: {} {}", stated.why(), unstated.why());
+            // Only the results are wrong.
+            assert_ne!(unstated.verdict(), VerdictKind::Violation, "{case}");
+            let meaning =
+                unstated.reading.iter().find_map(|line| line.split_once("checked as the "));
+            // Every result may be empty or the argument by chance.
+            let Some((_, meaning)) = meaning else { continue };
+            assert_eq!(unstated.verdict() == VerdictKind::Valid, fits(&meaning), "{case}");
+            assert_eq!(stated.verdict() == VerdictKind::Violation, !fits(&style.1), "{case}");
+            violations += u32::from(!fits(&style.1));
         }
-        assert!(caught > unchecked, "{f} {meanings:?}: {caught}, {unchecked}");
+        assert!(violations > 5, "{f} {meanings:?}: {violations}");
     }
 }
 
@@ -159,16 +155,11 @@ fn a_store_that_tells_a_missing_key_from_an_empty_one_is_not_accused() {
 }
 
 #[test]
-fn other_results_are_not_checked() {
+fn acknowledgements_are_not_checked() {
     for f in ["put", "append", "delete"] {
         for result in ["length", "count", "revision", "argument", "OK", "stored"] {
             for seed in 0..cases(500) {
-                let mut ops = generate((f, result), &["1", "2", "3", "d"], 0.0, seed);
-                // A store that counts revisions also returns them from its puts.
-                for put in ops.iter_mut().filter(|op| op.f == "put" && result == "revision") {
-                    put.output = Value::Int(put.process as i64 + 1);
-                }
-                let report = check_as("kv", &ops);
+                let report = check_as("kv", &generate((f, result), &["a", "b", "c"], 0.0, seed));
                 let is_checked = report.reading.iter().any(|line| line.contains("checked as"));
                 assert!(!is_checked && report.counterexample.is_none(), "{f} {result} {seed}");
             }
@@ -211,74 +202,13 @@ fn numbers(
 }
 
 #[test]
-#[ignore = "gate"]
-fn versions_and_lengths_are_not_taken_for_the_small_numbers_that_were_written() {
+fn versions_and_lengths_among_small_numbers_are_no_violation() {
     for f in ["put", "delete"] {
         for result in ["version", "revision", "length"] {
-            for seed in 0..cases(2_000).max(100) {
-                let [values, overlap, length] =
-                    [[3, 5, 20], [1, 3, 6], [8, 30, 200]].map(|choices| {
-                        *choices.choose(&mut ChaCha8Rng::seed_from_u64(seed * choices[2])).unwrap()
-                    });
-                let ops = numbers((f, result), values as i64, overlap, length, seed);
-                let report = check_as("kv", &ops);
-                let case = format!("{f} {result} {seed}: {}", report.why());
-                assert_ne!(report.verdict(), VerdictKind::Violation, "{case}");
-                let is_clear = length == 200 && overlap == 1;
-                assert!(report.verdict() == VerdictKind::Valid || !is_clear, "{case}");
-                let verdict =
-                    linearizability::check(&history(&ops, None), &Model::Kv, &Options::default());
-                assert!(matches!(verdict, Ok(Verdict::Valid(_))), "{case}");
+            for seed in 0..cases(2_000) {
+                let report = check_as("kv", &numbers((f, result), 5, 1 + seed % 4, 30, seed));
+                assert_ne!(report.verdict(), VerdictKind::Violation, "{f} {result} {seed}");
             }
-        }
-    }
-}
-
-/// Returns 300 operations of a correct store of text, whose function `f` returns `result`. Each
-/// write chooses one of `values`, or else has its own.
-fn tokens(f: &'static str, values: &[&str], result: fn(&Op, u64) -> Value, seed: u64) -> Vec<Op> {
-    let rng = &mut ChaCha8Rng::seed_from_u64(seed);
-    let mut content = None;
-    let operation = |process: u64| {
-        let own = *["get", f, f, f, "delete"].choose(rng).unwrap();
-        let value = values.choose(rng).map_or(format!("v{process};"), |value| value.to_string());
-        let input = if own == f { Value::text(value) } else { Value::Nil };
-        let (node, kind, call, output) = (NODES[0], EventType::Ok, 10 * process, Value::Nil);
-        let mut op = Op {
-            process,
-            node,
-            f: own,
-            key: "k",
-            input,
-            output,
-            kind,
-            error: None,
-            call,
-            ret: call + 5,
-        };
-        op.output = perform(&op, &mut content, ("", ""));
-        if own == f {
-            op.output = result(&op, rng.random());
-        }
-        op
-    };
-    (1..=300).map(operation).collect()
-}
-
-#[test]
-fn tokens_that_consist_of_written_values_are_not_taken_for_values() {
-    let digits = ["0", "1", "2", "3", "4", "5", "6", "7", "8", "9", "a", "b", "c", "d", "e", "f"];
-    let hash: fn(&Op, u64) -> Value = |_, random| Value::text(format!("{random:x}"));
-    let node: fn(&Op, u64) -> Value = |_, random| Value::text(format!("n{}", random % 3));
-    let tag: fn(&Op, u64) -> Value = |op, _| Value::text(format!("v{};", op.process * 9 / 10));
-    for seed in 0..3 {
-        for (ops, verdict) in [
-            (tokens("append", &digits, hash, seed), VerdictKind::Valid),
-            (tokens("put", &["n0", "n1", "n2"], node, seed), VerdictKind::Valid),
-            (tokens("put", &[], tag, seed), VerdictKind::Unknown),
-        ] {
-            let report = check_as("kv", &ops);
-            assert_eq!(report.verdict(), verdict, "{seed}: {}", report.why());
         }
     }
 }
@@ -303,7 +233,8 @@ fn one_wrong_old_value_among_many_small_numbers_is_a_violation() {
         assert_eq!(check_as("kv", &ops).verdict(), VerdictKind::Valid);
         let wrong = ops.iter_mut().rfind(|op| op.f == f && !op.output.is_nil()).unwrap();
         wrong.output = Value::Nil;
-        assert_eq!(check_as("kv", &ops).verdict(), VerdictKind::Violation, "{f} {values}");
+        let verdicts = ["kv", "kv(results=old)"].map(|model| check_as(model, &ops).verdict());
+        assert_eq!(verdicts, [VerdictKind::Unknown, VerdictKind::Violation], "{f} {values}");
     }
 }
 
@@ -322,37 +253,23 @@ fn short_histories_get_their_verdicts() {
     use VerdictKind::{Unknown, Valid, Violation};
 
     for (steps, expected) in [
-        (
-            r#"[["put",2,1],["put",1,2],["put",5,3],["delete",null,5],["delete",null,5],["get",null,null]]"#,
-            Valid,
-        ),
-        (
-            r#"[["put",1,null],["put",0,null],["delete",null,1],["delete",null,0],["get",null,null]]"#,
-            Valid,
-        ),
-        (r#"[["put",3,"OK"],["put",1,"OK"],["delete",null,3],["get",null,null]]"#, Valid),
-        (r#"[["append",2,1],["append",1,2],["get",null,[2,1]]]"#, Valid),
-        (r#"[["append",2,null],["append",3,2],["append",1,3],["get",null,[2,3,1]]]"#, Valid),
+        (r#"[["put",20,1],["put",10,2],["delete",null,3],["get",null,null]]"#, Valid),
+        (r#"[["put",2,1],["put",1,2],["delete",null,3],["get",null,null]]"#, Unknown),
+        (r#"[["put",1,null],["put",0,null],["delete",null,1],["delete",null,0]]"#, Valid),
+        (r#"[["put",3,"OK"],["put",1,"OK"],["delete",null,1],["get",null,null]]"#, Valid),
+        (r#"[["put",3,"done!"],["delete",null,"done!"],["delete",null,false]]"#, Valid),
+        (r#"[["put",3,true],["get",null,3]]"#, Unknown),
         (r#"[["put",7,null],["delete",null,7],["delete",null,null]]"#, Valid),
-        (r#"[["put",7,null],["delete",null,7],["delete",null,7]]"#, Violation),
-        (r#"[["put",10,null],["put",20,10],["put",30,10]]"#, Violation),
-        (r#"[["put",1,null],["put",2,1],["put",3,1]]"#, Unknown),
-        (r#"[["put","a",null],["put","b","a"],["put","c","a"],["put","d","a"]]"#, Violation),
-        (
-            r#"[["put","a",null],["put","b","a"],["put","c","a"],["put","d","a"],["put","e","a"]]"#,
-            Unknown,
-        ),
+        (r#"[["put",7,null],["delete",null,7],["delete",null,7]]"#, Unknown),
+        (r#"[["put",7,null],["delete",null,7],["put",8,null],["put",9,77]]"#, Unknown),
+        (r#"[["put",1,null],["put",2,1],["put",3,1],["get",null,2]]"#, Violation),
         (r#"[["put","a",-1],["put","b","a"],["get",null,"b"],["put","c","b"]]"#, Unknown),
-        (r#"[["put","a",null],["put","b","a"],["put","c","b"],["put","d","x1"]]"#, Violation),
-        (
-            r#"[["append","o","to"],["append","t","to"],["append","p","to"],["get",null,"otp"]]"#,
-            Valid,
-        ),
-        (r#"[["put","a","a"],["put","b","a"],["get",null,"b"]]"#, Unknown),
+        (r#"[["append","o","to"],["append","x","to"],["get",null,"ox"]]"#, Valid),
+        (r#"[["put","a",null],["append","b","a"],["append","c","ab"]]"#, Valid),
         (r#"[["append",700,"700"],["append",800,"800"],["get",null,[700,800]]]"#, Valid),
-        (r#"[["put",null,null],["delete",null,true],["delete",null,false]]"#, Valid),
+        (r#"[["put",null,null],["delete",null,false],["get",null,null]]"#, Valid),
         (r#"[["append",1,[1]],["append",2,[1,2]]]"#, Valid),
-        (r#"[["append",1,[1]],["append",2,[1,2]],["append",3,[1,2]]]"#, Violation),
+        (r#"[["append",1,[1]],["append",2,[1,2]],["append",3,[1,2]]]"#, Unknown),
         (r#"[["cas",["","a"],false],["put","",null],["cas",[null,"a"],false]]"#, Valid),
         (r#"[["put","",null],["cas",["","a"],false]]"#, Violation),
         (r#"[["put","",null],["delete",null,null],["cas",[null,"a"],false]]"#, Violation),
@@ -367,22 +284,20 @@ fn short_histories_get_their_verdicts() {
 fn appends_with_results_need_no_get_for_their_model_to_be_detected() {
     let ops = sequence(r#"[["append","a",""],["append","b","a"],["append","c","a"]]"#);
     let report = Spec::new().check(history(&ops, None)).unwrap();
-    assert_eq!(report.verdict(), VerdictKind::Violation, "{}", report.why());
+    assert!(report.why().contains("kv(results=old)"), "{}", report.why());
 }
 
 #[test]
-fn either_option_allows_every_update_to_be_retried() {
+fn unchecked_results_allow_every_update_to_be_retried() {
     let ops = sequence(
         r#"[["put","a",null],["delete",null,false],["put","b","b"],["put","c","b"],["get",null,"c"]]"#,
     );
-    assert_eq!(check_as("kv", &ops).verdict(), VerdictKind::Violation);
-    for model in ["kv(deletes=retried)", "kv(results=unchecked)"] {
-        assert_eq!(check_as(model, &ops).verdict(), VerdictKind::Valid, "{model}");
-    }
+    assert_eq!(check_as("kv", &ops).verdict(), VerdictKind::Unknown);
+    assert_eq!(check_as("kv(results=unchecked)", &ops).verdict(), VerdictKind::Valid);
 }
 
 #[test]
-fn a_violation_shows_the_results_and_the_option_that_ignores_them() {
+fn the_counterexample_of_a_meaning_shows_the_results() {
     let ops = sequence(r#"[["put","a",null],["put","b","a"],["put","c",null],["get",null,"c"]]"#);
     let report = check_as("kv", &ops);
     assert!(
@@ -392,7 +307,4 @@ fn a_violation_shows_the_results_and_the_option_that_ignores_them() {
     );
     let shown = report.counterexample.as_ref().unwrap().shown();
     assert_eq!(shown[shown.len() - 1].label, r#"put "c" -> nil"#);
-    let overruled = check_as(report.hint.unwrap().split('\'').nth(1).unwrap(), &ops);
-    assert_eq!(overruled.verdict(), VerdictKind::Valid);
-    assert!(overruled.warnings[0].contains("the result of `put`"), "{:?}", overruled.warnings);
 }

@@ -153,6 +153,8 @@ fn a_field_that_never_changes_the_verdict_is_listed_as_unchecked() {
                 (f, field),
                 ("echo", "key" | "result.type") | ("grant" | "renew", "result") | (SEEK, _)
             )
+            // Any one constant is an acknowledgement.
+            || (name, f, field) == ("kv", "delete", "result")
     };
     for Subject { name, spec, generate, .. } in subjects::all_models()
         .into_iter()

@@ -10,7 +10,7 @@ use crate::mutation::subjects::{self, Subject, spec};
 use crate::scribe::Op;
 
 /// Checks the operations of one process, given as `f argument result`, separated by semicolons.
-/// Returns the hint of a report with the verdict `expected`.
+/// Returns the hint of a report with the verdict `expected`, or the reason why it is undecided.
 #[track_caller]
 fn hint(spec: &Spec, operations: &str, expected: VerdictKind) -> String {
     let events = operations.split("; ").map(|operation| {
@@ -20,7 +20,8 @@ fn hint(spec: &Spec, operations: &str, expected: VerdictKind) -> String {
     let report =
         spec.check_reader(String::from_iter(events).as_bytes(), "history").expect(operations);
     assert_eq!(report.verdict(), expected, "{operations}: {}", report.why());
-    report.hint.unwrap_or_default()
+    let doubt = (expected == VerdictKind::Unknown).then(|| report.why().to_owned());
+    doubt.or(report.hint).unwrap_or_default()
 }
 
 #[test]
@@ -47,11 +48,15 @@ fn every_model_has_hints_about_its_initial_state_and_nil() {
             "fencing-token" => continue,
             _ => panic!("give histories for {model} here"),
         };
-        let found = hint(&spec(model), old, VerdictKind::Violation);
+        let has_initial_values =
+            ["register", "cas-register", "multi-register", "kv"].contains(&model);
+        let verdict =
+            if has_initial_values { VerdictKind::Unknown } else { VerdictKind::Violation };
+        let found = hint(&spec(model), old, verdict);
         assert!(found.contains("initial"), "{model}: {found}");
         if !nil.is_empty() {
             let found = hint(&spec(model), nil, VerdictKind::Violation);
-            assert!(found.starts_with("if nil means"), "{model}: {found}");
+            assert!(found.contains("means that the result is unknown"), "{model}: {found}");
         }
     }
 }
@@ -68,11 +73,14 @@ fn every_guarantee_that_a_hint_could_change_has_that_hint() {
                 .split("; ")
                 .map(|it| format!("0 :invoke :{it}\n0 :ok :{it}\n"))
                 .collect();
-            strict.check_reader(text.as_bytes(), "history").expect("a report").verdict()
+            with("register(nil)")
+                .check_reader(text.as_bytes(), "history")
+                .expect("a report")
+                .verdict()
                 == VerdictKind::Violation
         };
         if is_violated("read 7; write 1; read 1") {
-            let found = hint(&strict, "read nil 7; write 1 1; read nil 1", VerdictKind::Violation);
+            let found = hint(&strict, "read nil 7; write 1 1; read nil 1", VerdictKind::Unknown);
             assert!(found.contains("'register(7)'"), "{guarantee}: {found}");
             hinted[0] += 1;
         }
@@ -86,10 +94,7 @@ fn every_guarantee_that_a_hint_could_change_has_that_hint() {
                 hint(&strict, history, VerdictKind::Violation).contains("nil=unknown"),
                 "{guarantee}"
             );
-            assert!(
-                hint(&lenient, history, VerdictKind::Valid).contains("nil=absent"),
-                "{guarantee}"
-            );
+            assert_eq!(hint(&lenient, history, VerdictKind::Valid), "", "{guarantee}");
             hinted[1] += 1;
         }
     }

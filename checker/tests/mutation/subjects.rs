@@ -4,6 +4,7 @@
 //! and panics until it has a definition.
 
 use rashomon_checker::Spec;
+use rashomon_checker::consistency::Clocks;
 use rashomon_checker::consistency::Guarantee;
 use rashomon_checker::internal::collections::Collection;
 use rashomon_checker::internal::model::built_in::Model;
@@ -35,9 +36,7 @@ fn subject(
 
 /// Returns the specification for `model`, in which `nil` means the same in every format.
 pub(crate) fn spec(model: &str) -> Spec {
-    let is_register = ["register", "cas-register", "multi-register"].contains(&model);
-    let options = if is_register { "(nil=absent)" } else { "" };
-    Spec::new().model(Some(format!("{model}{options}").parse().expect("a model")))
+    Spec::new().model(Some(model.parse().expect("a model"))).clocks(Clocks::PERFECT)
 }
 
 pub(crate) fn models() -> Vec<Subject> {
@@ -64,7 +63,7 @@ pub(crate) fn collections() -> Vec<Subject> {
 pub(crate) fn guarantees() -> Vec<Subject> {
     let guarantee = |guarantee: Guarantee| {
         let (workload, spec) = match guarantee {
-            Guarantee::NoResurrection => ("deletes", Spec::new()),
+            Guarantee::NoResurrection => ("deletes", Spec::new().clocks(Clocks::PERFECT)),
             Guarantee::NoFalseConcurrency => ("siblings", Spec::new()),
             _ => ("cas-register", spec("cas-register")),
         };

@@ -161,7 +161,7 @@ impl Request {
             None => profile.guarantees.clone(),
         };
         let workload =
-            profile.workload(self.workload.or(system.own_workloads().first().copied()))?;
+            profile.workload(self.workload.or_else(|| default_workload(system, &profile)))?;
         let timeout = self.operation_timeout.unwrap_or_else(|| match workload.commands() {
             Some(_) => commands::DEFAULT_TIMEOUT.max(system.operation_timeout()),
             None => system.operation_timeout(),
@@ -299,6 +299,15 @@ pub fn profile(system: &dyn System, nodes: Option<u16>) -> Result<(u16, Profile)
         profile.faults.0.remove(&FaultKind::Link);
     }
     Ok((nodes, profile))
+}
+
+/// Returns the workload of a run of `system` that names none: its own, or else the first built-in
+/// one that it supports and permits.
+pub fn default_workload(system: &dyn System, profile: &Profile) -> Option<WorkloadName> {
+    let is_possible = |workload: &WorkloadName| {
+        profile.check_workload(*workload).is_ok() && system.permits(*workload).is_ok()
+    };
+    system.own_workloads().first().copied().or_else(|| WorkloadName::all().find(is_possible))
 }
 
 /// Looks up the workload named `text` among the system's custom workloads and the built-in ones.

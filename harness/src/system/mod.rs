@@ -240,7 +240,7 @@ pub trait System: Send + Sync {
     /// Checks that `workload` may run, given that the [profile](Self::profile) supports it.
     ///
     /// # Errors
-    /// Says why it could do harm.
+    /// Says why it could do harm, or why the system does not implement it.
     fn permits(&self, _workload: WorkloadName) -> Result<(), Unsuitable> {
         Ok(())
     }

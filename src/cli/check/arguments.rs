@@ -183,7 +183,6 @@ impl SpecArguments {
             .map(self.mapping())
             .guarantees(self.guarantees.clone())
             .clocks(self.clocks)
-            .unstated_clocks()
             .levels(levels)
             .elle_levels(elle_levels)
             .certify(self.certify)

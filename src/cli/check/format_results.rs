@@ -372,7 +372,7 @@ fn table_cells(checked: &Report, certify: bool) -> Vec<String> {
     let violated = guarantees::first_violated(&checked.guarantees);
     let remark = match (&checked.counterexample, &checked.bound, checked.certified) {
         (None, ..) if violated.is_some() => violated.map_or(String::new(), guarantees::sentence),
-        (Some(finding), ..) if checked.verdict() != VerdictKind::Valid => {
+        (Some(finding), ..) if checked.verdict() == VerdictKind::Violation => {
             let explanation = &finding.explanation;
             format!("{} at {}", explanation.cause, explanation.place)
         }

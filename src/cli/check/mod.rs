@@ -7,6 +7,7 @@ mod format_results;
 mod history_check;
 pub(crate) mod html_report;
 mod maelstrom;
+mod parts;
 mod saved_violation;
 pub(crate) mod shards;
 mod sources;
@@ -16,12 +17,11 @@ use std::time::Instant;
 
 use clap::Args;
 use rashomon_campaign::internal::output::OutputKind;
+use rashomon_checker::VerdictKind;
 use rashomon_checker::internal::explain::graph::ConflictGraph;
-use rashomon_checker::internal::history::operation::Outcome;
 use rashomon_checker::internal::verdict::input::subject::Transactions;
 use rashomon_checker::verdict::Report;
 use rashomon_checker::verdict::subject::Subject;
-use rashomon_checker::{History, VerdictKind};
 use rashomon_harness::internal::search::campaign::plan::Shard;
 use rashomon_report::internal::cases::{self, Case, Suite};
 
@@ -30,6 +30,7 @@ use crate::exit::Exit;
 use arguments::SpecArguments;
 use format_results::{HistoryResult, JsonOutput};
 use history_check::{CheckError, HistoryCheck};
+use parts::Parts;
 use sources::{HistorySource, HistorySources, SkipReason, SkippedFile};
 
 /// Returns the `--model` names of the transactional models.
@@ -123,9 +124,18 @@ pub(super) fn run(arguments: &CheckArguments) -> Exit {
     let names = histories.iter().map(|source| source.name().chars().count());
     let width = names.max().unwrap_or(0).min(MAX_NAME_WIDTH);
     let (mut worst, mut entries, mut dot_message) = (Exit::Valid, Vec::new(), None);
-    let mut single_clients = 0;
+    let mut parts = Parts::new(!is_one);
     let spec = spec_arguments.spec();
     let spec = if arguments.witness { spec } else { spec.omit_witness() };
+    let print_entry = |entry: &HistoryResult| match entry {
+        _ if !is_text => {}
+        HistoryResult::Checked(checked) if is_one => {
+            print(format_results::format_details(checked, &look(), spec_arguments.certify));
+        }
+        HistoryResult::Failed(_) if is_one => {}
+        entry => print(format_results::format_table_row(entry, width, spec_arguments.certify)),
+    };
+    let mut printed = 0;
     for source in &histories {
         let checked =
             HistoryCheck::new(source, spec.clone()).and_then(|task| match arguments.merge {
@@ -134,8 +144,7 @@ pub(super) fn run(arguments: &CheckArguments) -> Exit {
             });
         let entry = match checked {
             Ok(mut checked) => {
-                single_clients += usize::from(has_one_client(&checked.report.history));
-                worst = worst.worst(checked.exit());
+                parts.add(source, &checked.report);
                 dot_message =
                     arguments.dot.as_ref().and_then(|dot| write_dot(&checked.report, dot));
                 // Keep only one history in memory at a time. Freeing its values one by one takes a
@@ -154,30 +163,28 @@ pub(super) fn run(arguments: &CheckArguments) -> Exit {
                 }
                 None => {
                     worst = worst.worst(error.exit());
+                    parts.rule_out();
                     print_file_error(&source.name(), &error, error.hint().as_deref());
                     HistoryResult::failed(source, &error)
                 }
             },
         };
-        match &entry {
-            _ if !is_text => {}
-            HistoryResult::Checked(checked) if is_one => {
-                print(format_results::format_details(checked, &look(), spec_arguments.certify));
-            }
-            HistoryResult::Failed(_) if is_one => {}
-            entry => {
-                print(format_results::format_table_row(entry, width, spec_arguments.certify));
-            }
-        }
         entries.push(entry);
+        // While the files may be parts of one test, their verdicts are not final.
+        if !parts.are_possible() {
+            entries[printed..].iter().for_each(print_entry);
+            printed = entries.len();
+        }
+    }
+    parts.settle(&spec, &mut entries);
+    entries[printed..].iter().for_each(print_entry);
+    for entry in &entries {
+        if let HistoryResult::Checked(checked) = entry {
+            worst = worst.worst(checked.exit());
+        }
     }
     if let Some(why) = dot_message {
         print_stderr!("{why}");
-    }
-    if single_clients > 1 && single_clients == entries.len() {
-        print_stderr!(
-            "note: each file contains only one client's operations; if the files come from the same test, check them together with --merge"
-        );
     }
     format_results::print_skipped_files(&skipped);
     if entries.is_empty() {
@@ -227,16 +234,6 @@ fn test_case_for_skipped_file(skipped: &SkippedFile) -> Case {
         operations: 0,
         seconds: 0.0,
     }
-}
-
-/// Returns `true` if the history looks like that of a single client: the process changes only after
-/// an indeterminate operation.
-fn has_one_client(history: &History) -> bool {
-    let mut pairs = history.operations().zip(history.operations().skip(1));
-    !history.is_empty()
-        && pairs.all(|(previous, next)| {
-            previous.process() == next.process() || previous.outcome() == Outcome::Info
-        })
 }
 
 /// Maximum width of the file name column. Longer names are not aligned.

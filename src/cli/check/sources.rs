@@ -275,7 +275,7 @@ pub(super) fn history_of_results(path: &Path) -> Option<PathBuf> {
 pub(super) fn is_not_a_history(error: &LoadError) -> bool {
     let LoadError::Read(error) = error else { return false };
     match error.problem {
-        Problem::UnknownFormat | Problem::Empty => true,
+        Problem::UnknownFormat | Problem::Empty | Problem::Archive(_) => true,
         Problem::Binary => error.position.is_none_or(|position| position.line == 1),
         Problem::Syntax { .. } | Problem::Event(_) => {
             error.position.is_some_and(|position| position.line == 1)

@@ -11,12 +11,11 @@ use rashomon_campaign::internal::output::overwrite_error;
 use rashomon_checker::history::Format;
 use rashomon_checker::internal::common::text::one_line;
 use rashomon_checker::internal::history::error::{Problem, ReadError};
-use rashomon_checker::internal::history::event::{Event, EventType};
+use rashomon_checker::internal::history::event::Event;
 use rashomon_checker::internal::history::read::{
     ReadOptions, Visited, describe_reading, visit_file,
 };
 use rashomon_checker::internal::history::write::Writer;
-use rashomon_checker::internal::verdict::input::detect::ignores_nil_reads;
 use rashomon_harness::run::run_dir::RunDir;
 
 use crate::cli::{fail, print, print_error};
@@ -103,22 +102,13 @@ fn convert_history(arguments: &ConvertArguments) -> Result<String, ConvertError>
         .map_err(|error| ConvertError::Write(output.clone(), error))?;
     let options =
         ReadOptions { format: arguments.from, keyed: arguments.keyed, ..ReadOptions::default() };
-    let (hashes, nil_reads, visited) = write_converted(input, options, &partial.path, format)?;
+    let (hashes, visited) = write_converted(input, options, &partial.path, format)?;
     for warning in &visited.warnings {
         print_stderr!("warning: {}: {warning}", one_line(input.display()));
     }
     // The output has only the outcomes, and no longer the fields that they were read from.
     for line in describe_reading(input, options)? {
         print_stderr!("warning: {}: {line}", one_line(input.display()));
-    }
-    let was_ignored = ignores_nil_reads(visited.format);
-    if nil_reads > 0 && was_ignored != ignores_nil_reads(format) {
-        let meaning = if was_ignored { "unknown" } else { "absent" };
-        print_stderr!(
-            "warning: {}: {nil_reads} reads returned nil, which a register model interprets differently in {format} files; \
-             for the same verdict, give the model the option nil={meaning}, as in --model 'register(nil={meaning})'",
-            one_line(output.display())
-        );
     }
     if let Some(loss) = describe_conversion_loss(input, options, &partial.path, format, &hashes)? {
         print_stderr!("warning: {}: {loss}", one_line(output.display()));
@@ -171,17 +161,16 @@ impl Drop for TempOutput {
     }
 }
 
-/// Converts `input` to `output`. Returns a hash of each event, the number of reads that returned
-/// `nil`, and the reader's summary.
+/// Converts `input` to `output`. Returns a hash of each event, and the reader's summary.
 fn write_converted(
     input: &Path,
     options: ReadOptions,
     output: &Path,
     format: Format,
-) -> Result<(Vec<u64>, usize, Visited), ConvertError> {
+) -> Result<(Vec<u64>, Visited), ConvertError> {
     let failed = |error: io::Error| ConvertError::Write(output.to_owned(), error);
     let mut writer: Option<Writer<BufWriter<File>>> = None;
-    let (mut hashes, mut nil_reads) = (Vec::new(), 0);
+    let mut hashes = Vec::new();
     let visited = visit_file(input, options, |events| {
         if writer.is_none() {
             let out = BufWriter::new(File::create(output).map_err(failed)?);
@@ -190,15 +179,13 @@ fn write_converted(
         for event in events {
             writer.as_mut().map_or(Ok(()), |writer| writer.write_event(event)).map_err(failed)?;
             hashes.push(hash_event(event));
-            let is_read = event.kind == EventType::Ok && matches!(&*event.f, "read" | "r");
-            nil_reads += usize::from(is_read && event.value.is_nil());
         }
         Ok::<_, ConvertError>(())
     })?;
     if let Some(writer) = writer {
         writer.finish().and_then(|mut out| out.flush()).map_err(failed)?;
     }
-    Ok((hashes, nil_reads, visited))
+    Ok((hashes, visited))
 }
 
 /// Hashes the fields of `event`.

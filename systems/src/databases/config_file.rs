@@ -5,6 +5,7 @@
 //! harmless: a path that is missed stays read-only, and the server reports that it cannot write
 //! there.
 
+use rashomon_checker::internal::history::loading::decode::to_text_lossy;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -97,10 +98,10 @@ impl Configuration {
     }
 
     fn append_file(&mut self, file: &Path, depth: usize) -> io::Result<()> {
-        let text = String::from_utf8_lossy(&fs::read(file)?).into_owned();
+        let text = to_text_lossy(&fs::read(file)?);
         self.sources.push(file.to_owned());
         let directory = original_directory(file).or_else(|| file.parent().map(Path::to_owned));
-        for (index, line) in text.trim_start_matches('\u{feff}').lines().enumerate() {
+        for (index, line) in text.lines().enumerate() {
             let Some(include) = INCLUDE_DIRECTIVE.captures(line) else {
                 self.text.extend([line, "\n"]);
                 continue;

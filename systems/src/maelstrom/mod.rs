@@ -192,6 +192,16 @@ impl System for Maelstrom {
         inputs
     }
 
+    fn permits(&self, workload: WorkloadName) -> Result<(), Unsuitable> {
+        let (name, supported) = (self.name(), self.setup.workload.workload());
+        match workload.name == supported {
+            true => Ok(()),
+            false => Err(Unsuitable(format!(
+                "{name} supports only the workload {supported}, not {workload}"
+            ))),
+        }
+    }
+
     fn annotate(&self, judged: &mut Judged) {
         violation_advice::annotate(self.setup.workload, judged);
         let results = &mut judged.results;
@@ -208,14 +218,6 @@ impl System for Maelstrom {
         directory: &'a RunDir,
     ) -> BoxFuture<'a, Result<Box<dyn Cluster>, SystemError>> {
         Box::pin(async {
-            let (planned, supported) = (plan.workload.name, self.setup.workload.workload());
-            if planned != supported {
-                let why = format!(
-                    "{} supports only the workload {supported}, not {planned}",
-                    self.name()
-                );
-                return Err(Unsuitable(why).into());
-            }
             let names = self.names.clone().unwrap_or_else(|| NodeNames::numbered(plan.nodes));
             let (console, keys) = (self.console, self.options.keys);
             let cluster =

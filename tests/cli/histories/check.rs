@@ -132,29 +132,6 @@ fn an_unknown_operation_is_reported_with_its_line() {
     assert!(check.stderr.contains("line 1"), "{}", check.full_output());
 }
 
-/// Knossos treats a read of `nil` as a read with an unknown result. In Rashomon's own format it
-/// means that the key was absent.
-#[test]
-fn the_meaning_of_a_nil_read_depends_on_the_format() {
-    let dir = TestDir::new();
-    let edn = "{:process 0 :type :invoke :f :write :value 1}\n{:process 0 :type :ok :f :write :value 1}\n\
-               {:process 1 :type :invoke :f :read :value nil}\n{:process 1 :type :ok :f :read :value 1}\n\
-               {:process 1 :type :invoke :f :read :value nil}\n{:process 1 :type :ok :f :read :value nil}\n";
-    dir.write("nil.edn", edn);
-    let check = dir.rashomon(&["check", "nil.edn"]);
-    assert_eq!(check.code(), Some(0), "{}", check.full_output());
-    let check = dir.rashomon(&["check", "--model", "register(nil=absent)", "nil.edn"]);
-    assert_eq!(check.code(), Some(1), "{}", check.full_output());
-
-    let saw_nothing = r#""type":"ok","f":"read","key":"x","value":null}"#;
-    dir.write(
-        "nil.jsonl",
-        GOOD.replace(r#""type":"ok","f":"read","key":"x","value":1}"#, saw_nothing),
-    );
-    let check = dir.rashomon(&["check", "nil.jsonl"]);
-    assert_eq!(check.code(), Some(1), "{}", check.full_output());
-}
-
 #[test]
 fn directories_are_searched_and_skipped_files_are_counted() {
     let dir = TestDir::new();
@@ -386,7 +363,7 @@ fn weaker_guarantees_can_be_checked_instead_of_linearizability() {
     assert_eq!(row["operations"].as_array().map(Vec::len), Some(3), "{row}");
 
     // With this much clock skew, the order of the two writes is unknown.
-    let check = check_sessions("own.jsonl", &["--clocks", "1s"]);
+    let check = check_sessions("own.jsonl", &["--clocks", "1s", "--map", "time-unit=ns"]);
     assert_eq!(check.code(), Some(0), "{}", check.full_output());
 
     let check = dir.rashomon(&["check", "--guarantees", "all", "own.jsonl"]);

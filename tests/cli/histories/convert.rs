@@ -118,26 +118,6 @@ fn a_torn_binary_history_is_checked_up_to_its_last_complete_block() {
 }
 
 #[test]
-fn a_conversion_that_changes_the_meaning_of_nil_names_the_remedy() {
-    let dir = TestDir::new();
-    let events = [
-        ("invoke", "write", "1"),
-        ("ok", "write", "1"),
-        ("invoke", "read", "null"),
-        ("ok", "read", "null"),
-    ]
-    .map(|(kind, f, value)| {
-        format!(r#"{{"process":0,"type":"{kind}","f":"{f}","value":{value}}}"#) + "\n"
-    });
-    dir.write("lost.jsonl", events.concat());
-    let convert = dir.rashomon(&["convert", "lost.jsonl", "lost.edn"]);
-    assert!(convert.stderr.contains("'register(nil=absent)'"), "{}", convert.full_output());
-    let check = dir.rashomon(&["check", "--model", "register(nil=absent)", "lost.edn"]);
-    assert_eq!(check.code(), Some(1), "{}", check.full_output());
-    assert_eq!(dir.rashomon(&["convert", "lost.jsonl", "lost.rash"]).stderr, "");
-}
-
-#[test]
 fn convert_does_not_send_the_user_to_an_option_that_it_lacks() {
     let dir = TestDir::new();
     let record = r#"{"process":1,"f":"put","value":1,"status":"odd","call":1,"return":2}"#;

@@ -19,8 +19,11 @@ fn per_client_files_are_merged_on_request() {
     dir.write("a.jsonl", operation(10, 0, "write", "x", 1) + &operation(50, 0, "read", "x", 1));
     dir.write("b.jsonl", operation(20, 0, "write", "x", 2) + &operation(30, 0, "read", "x", 2));
     let separate = dir.rashomon(&["check", "a.jsonl", "b.jsonl"]);
-    assert_eq!(separate.code(), Some(0), "{}", separate.full_output());
-    assert!(separate.stderr.contains("--merge"), "{}", separate.full_output());
+    assert_eq!(separate.code(), Some(3), "{}", separate.full_output());
+    assert!(separate.stdout.contains("add --merge"), "{}", separate.full_output());
+    dir.write("c.jsonl", operation(60, 0, "write", "x", 3) + &operation(70, 0, "read", "x", 3));
+    let either_way = dir.rashomon(&["check", "a.jsonl", "c.jsonl"]);
+    assert_eq!((either_way.code(), &*either_way.stderr), (Some(0), ""));
     let merged = dir.rashomon(&["check", "--merge", "a.jsonl", "b.jsonl"]);
     assert_eq!(merged.code(), Some(1), "{}", merged.full_output());
 }

@@ -92,7 +92,7 @@ fn the_same_events_have_the_same_verdict_in_edn_and_json() {
         ("invoke", "read", "nil"),
         ("ok", "read", "nil"),
     ];
-    for (events, expected) in [(&keyed[..], 0), (&set[..], 1), (&nil[..], 0)] {
+    for (events, expected) in [(&keyed[..], 0), (&set[..], 1), (&nil[..], 1)] {
         for (name, text) in edn_and_json(events) {
             let (code, _, check) = check_file(name, &text, &[]);
             assert_eq!(code, Some(expected), "{text}\n{}", check.full_output());
@@ -163,15 +163,14 @@ fn porcupine_operations_are_read_without_a_mapping() {
 fn an_unexplained_first_read_suggests_an_initial_value() {
     let log = "0 :invoke :read nil\n0 :ok :read 0\n0 :invoke :write 1\n0 :ok :write 1\n";
     let (code, _, check) = check_file("h.txt", log, &[]);
-    assert_eq!(code, Some(1), "{}", check.full_output());
-    assert!(check.stdout.contains("hint: "), "{}", check.full_output());
+    assert_eq!(code, Some(3), "{}", check.full_output());
     assert!(check.stdout.contains("--model 'register(0)'"), "{}", check.full_output());
     assert_eq!(self::code("h.txt", log, &["--model", "register(0)"]), Some(0));
 
     let transaction = "[[:read :x 0] [:read :y \"\"]]";
     let log = format!("0 :invoke :txn {transaction}\n0 :ok :txn {transaction}\n");
     let (code, _, check) = check_file("h.txt", &log, &[]);
-    assert_eq!(code, Some(1), "{}", check.full_output());
+    assert_eq!(code, Some(3), "{}", check.full_output());
     let hint = r#"--model 'multi-register("x"=0, "y"="")'"#;
     assert!(check.stdout.contains(hint), "{}", check.full_output());
     let with_initial_values = ["--model", r#"multi-register("x"=0, "y"="")"#];

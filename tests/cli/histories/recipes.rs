@@ -84,10 +84,10 @@ fn junit_names_a_result_that_was_not_checked() {
     let dir = TestDir::new();
     dir.write(
         "log.csv",
-        "process,f,key,value,output,call,return\n0,put,x,a,17,1,2\n0,get,x,,a,3,4\n",
+        "process,f,key,value,output,call,return\n0,enqueue,x,a,17,1,2\n0,dequeue,x,,a,3,4\n",
     );
     let run = dir.rashomon(&["check", "--junit", "junit.xml", "log.csv"]);
     assert_eq!(run.code(), Some(0), "{}", run.full_output());
     let junit = fs::read_to_string(dir.path().join("junit.xml")).unwrap();
-    assert!(junit.contains("warning: ") && junit.contains("the result of `put`"), "{junit}");
+    assert!(junit.contains("warning: ") && junit.contains("the result of `enqueue`"), "{junit}");
 }

@@ -132,7 +132,7 @@ fn candidate_writes(
     until: u32,
     exclude: Option<usize>,
 ) -> CandidateWrites {
-    let is_initial = object.is_initial(value);
+    let is_initial = object.may_predate_writes(value);
     let mut writers = object.writers(value).iter().copied().filter(|write| Some(*write) != exclude);
     match (is_initial, writers.next(), writers.next()) {
         (false, None, _) => CandidateWrites::None,

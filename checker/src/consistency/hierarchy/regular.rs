@@ -199,7 +199,7 @@ impl<'a, 'h> RegisterIndex<'a, 'h> {
                 later.chain(own.checked_sub(1).and_then(|last| self.latest[all[last]])).max()
             }
         };
-        match (end, self.object.is_initial(observation.value), all.get(invoked).copied()) {
+        match (end, self.object.may_predate_writes(observation.value), all.get(invoked).copied()) {
             (Some(end), ..) => Ok(Some(end)),
             (None, true, _) => Ok(None),
             (None, false, Some(write)) => Err(ReadError::Future { write }),

@@ -198,7 +198,14 @@ pub(super) enum Refusals {
 pub(super) fn steps_of(registers: &[Object<'_>], refusals: Refusals) -> Vec<Step> {
     let mut steps = Vec::new();
     for (key, register) in (0u32..).zip(registers) {
+        // Until a register is written, `nil` also stands for its named initial value. The steps
+        // cannot express that if `nil` is written too.
+        let has_deletes = !register.writers(ValueId::NIL).is_empty();
+        let is_ambiguous =
+            |value| value == ValueId::NIL && has_deletes && !register.is_initial(ValueId::NIL);
         let named = |value| if register.is_initial(value) { INITIAL } else { value };
+        let read_as =
+            |value| if value == ValueId::NIL && !has_deletes { INITIAL } else { named(value) };
         let step = |span: OperationSpan, expects: Option<ValueId>, stores: Option<ValueId>| Step {
             id: span.id,
             process: span.process,
@@ -224,9 +231,13 @@ pub(super) fn steps_of(registers: &[Object<'_>], refusals: Refusals) -> Vec<Step
         for write in register.writes.iter().filter(|write| !refused.contains(&write.span.id)) {
             steps.push(step(write.span, write.found, Some(write.value)));
         }
-        for read in &register.reads {
-            let is_final_read = read.is_final;
-            steps.push(Step { is_final_read, ..step(read.span, Some(read.value()), None) });
+        for read in register.reads.iter().filter(|read| !is_ambiguous(read.value())) {
+            let expects = Some(read_as(read.value()));
+            steps.push(Step {
+                is_final_read: read.is_final,
+                expects,
+                ..step(read.span, None, None)
+            });
         }
     }
     sort::by_key(&mut steps, |step| step.call);

@@ -115,7 +115,7 @@ fn windows_agree_with_the_exhaustive_search() {
     let mut verdicts = [0, 0];
     for seed in 0..CASES {
         let history = short_history("kv", 40, seed);
-        if let Some(is_valid) = Model::Kv.decode(&history, CompareWindows).expect("decodes") {
+        if let Some(is_valid) = Model::KV.decode(&history, CompareWindows).expect("decodes") {
             verdicts[usize::from(is_valid)] += 1;
         }
     }
@@ -170,9 +170,9 @@ fn a_repeated_value_needs_no_search_of_the_whole_history() {
     for (operations, values, overlap) in [(3_000, 2_900, 50), (1_000, 5, 2)] {
         let shape = Shape { model: "kv", operations, values, overlap, timeouts: 0.1 };
         let history = history_of(&simulate(shape, &mut ChaCha8Rng::seed_from_u64(1)), 1);
-        let examined = examine(&history, &Model::Kv, &options).expect("decodes");
+        let examined = examine(&history, &Model::KV, &options).expect("decodes");
         let Verdict::Valid(witness) = &examined.verdict else { panic!("{shape:?}: {examined:?}") };
-        assert_eq!(certify(&history, &Model::Kv, witness), Ok(()), "{shape:?}");
+        assert_eq!(certify(&history, &Model::KV, witness), Ok(()), "{shape:?}");
         assert_eq!(examined.engines, [(Engine::Lazy, 1)].into(), "{shape:?}");
     }
 }
@@ -193,9 +193,9 @@ fn concurrent_appends_of_one_value_need_no_search() {
         }
         let history = history_of(&operations, seed);
         let options = Options { engine: Some(Engine::Zones), ..Options::default() };
-        let examined = examine(&history, &Model::Kv, &options).expect("decodes");
+        let examined = examine(&history, &Model::KV, &options).expect("decodes");
         let Verdict::Valid(witness) = &examined.verdict else { panic!("{seed}: {examined:?}") };
-        assert_eq!(certify(&history, &Model::Kv, witness), Ok(()), "{seed}");
+        assert_eq!(certify(&history, &Model::KV, witness), Ok(()), "{seed}");
     }
 }
 

@@ -27,7 +27,7 @@ use crate::model::budget::{Budget, BudgetMeter};
 use crate::model::objects::kv::{Content, KeyOperation, Kv};
 use crate::model::problem::{Outcome, Problem};
 use crate::model::{Call, Specification};
-use KeyOperation::{Append, Cas, CasMismatch, Get, Put, ReplaceOther};
+use KeyOperation::{Append, Cas, CasMismatch, Extend, Get, Put, ReplaceOther};
 
 type Op = Call<KeyOperation>;
 
@@ -143,7 +143,9 @@ impl<'a> AppendHistory<'a> {
                 writers += 1;
                 Ok(writers)
             }
-            Cas(_) | CasMismatch(_) | ReplaceOther(_) => Err(UniqueValuesError::Unsupported),
+            Cas(_) | CasMismatch(_) | ReplaceOther(_) | Extend(_) => {
+                Err(UniqueValuesError::Unsupported)
+            }
         };
         let mut slots = Vec::with_capacity(calls.len());
         for slot in calls.iter().map(slot) {

@@ -76,6 +76,9 @@ impl Format {
         name: &str,
         mapping: &Mapping,
     ) -> Result<Self, LocatedProblem> {
+        if let Some(kind) = archive_kind(head) {
+            return Err((None, Problem::Archive(kind)));
+        }
         let path = decompressed_name(Path::new(name));
         let found = Self::detect_from_content(head, mapping).or_else(|| Self::of_path(path));
         let has_extension =
@@ -203,6 +206,16 @@ impl FromStr for Format {
         let named = Self::ALL.into_iter().find(|format| format.as_str() == name);
         named.ok_or_else(|| UnknownFormat { name: name.to_owned() })
     }
+}
+
+/// Returns the kind of archive that begins with `head`, if it is one.
+fn archive_kind(head: &[u8]) -> Option<&'static str> {
+    const TAR_MAGIC_OFFSET: usize = 257;
+    if head.starts_with(b"PK\x03\x04") {
+        return Some("zip");
+    }
+    let magic = head.get(TAR_MAGIC_OFFSET..)?;
+    (magic.starts_with(b"ustar\0") || magic.starts_with(b"ustar  \0")).then_some("tar")
 }
 
 /// Returns the error for a file whose first bytes match no format: it is binary, empty, or

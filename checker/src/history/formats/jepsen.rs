@@ -12,6 +12,7 @@ use crate::history::loading::batch::EventBatch;
 use crate::history::loading::blocks::{self, FileBlock};
 use crate::history::parsing::edn::{EdnParser, is_space};
 use crate::history::parsing::syntax::{Cursor, ParseError, ParserBuffers};
+use crate::history::records::fragment::Fragment;
 use crate::history::records::numbering::is_one_line;
 
 /// Returns the characters of `text` without white space and comments, for format detection.
@@ -120,6 +121,6 @@ fn handle_unclosed_event(
     if rest.contains("\n{") || rest.contains("\n#") {
         return Err(Cursor::syntax_error(at, "this map has no closing brace"));
     }
-    batch.cut_off = Some(line);
+    batch.cut_off = Some(Fragment::cut_off(line, rest));
     Ok(batch)
 }

@@ -14,6 +14,7 @@ use crate::history::loading::event_builder::EventBuilder;
 use crate::history::parsing::edn::EdnParser;
 use crate::history::parsing::records::{ParsedRecord, ParsedRecords};
 use crate::history::parsing::syntax::{Cursor, ParseError, ParserBuffers};
+use crate::history::records::fragment::Fragment;
 use crate::history::value::Value;
 
 /// Prefix of every event in Porcupine's etcd recordings.
@@ -107,7 +108,6 @@ pub(crate) fn read_log(text: &str) -> Result<(EventBatch, Vec<Warning>), ParseEr
     let mut scratch = ParserBuffers::new();
     let mut first_unrecognised = None;
     let mut in_message = false;
-    let mut unterminated = None;
     let mut offset = 0;
     for (number, line) in (1u32..).zip(text.split_inclusive('\n')) {
         let is_terminated = line.ends_with('\n');
@@ -117,20 +117,21 @@ pub(crate) fn read_log(text: &str) -> Result<(EventBatch, Vec<Warning>), ParseEr
             LogLine::Operation(start, operation) => {
                 match read_operation(operation, number, is_terminated, &mut scratch) {
                     Ok(event) => batch.push(event),
-                    Err(_) if !is_terminated => batch.cut_off = Some(number),
+                    Err(_) if !is_terminated => batch.cut_off = Some(Fragment::cut_off(number, "")),
                     Err(error) => return Err(error.offset_by(offset + start)),
                 }
                 // Without a newline, a trailing number may have lost digits. A closing bracket or
                 // quote shows that the value is complete.
                 let is_closed = content.ends_with([']', ')', '}', '"']);
                 let is_complete = is_terminated || is_closed || batch.cut_off.is_some();
-                unterminated = (!is_complete).then_some(Warning::Unterminated { line: number });
+                let last_word = content.split_whitespace().last().filter(|_| !is_complete);
+                batch.reading.open_end = last_word.map(|word| (number, word.to_owned()));
                 false
             }
             LogLine::Message => true,
             LogLine::Other if in_message => true,
             LogLine::Other if !is_terminated => {
-                batch.cut_off = Some(number);
+                batch.cut_off = Some(Fragment::cut_off(number, ""));
                 false
             }
             LogLine::Other if looks_like_operation(content) || content.contains('\0') => {
@@ -154,7 +155,7 @@ pub(crate) fn read_log(text: &str) -> Result<(EventBatch, Vec<Warning>), ParseEr
         Some(at) if batch.rows.iter().all(|row| row.kind != EventType::Invoke) => {
             Err(expected_operation_error(at))
         }
-        _ => Ok((batch, Vec::from_iter(unterminated))),
+        _ => Ok((batch, Vec::new())),
     }
 }
 

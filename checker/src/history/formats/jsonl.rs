@@ -22,6 +22,7 @@ use crate::history::parsing::records::{self, RecordSyntax};
 use crate::history::parsing::syntax::{
     MAX_DEPTH, ParseError, ParseErrorKind, ParserBuffers, decode_utf8,
 };
+use crate::history::records::fragment::Fragment;
 use crate::history::records::numbering::is_one_line;
 use crate::history::value::value_serde;
 
@@ -88,7 +89,7 @@ fn read_block(chunk: &StreamChunk, block: &FileBlock) -> Result<EventBatch, Pars
             match read_line(line, may_be_truncated, number, &mut scratch, &mut batch) {
                 Ok(()) => {}
                 Err(error) if may_be_truncated && error.kind == ParseErrorKind::End => {
-                    batch.cut_off = Some(number);
+                    batch.cut_off = Some(Fragment::cut_off(number, &String::from_utf8_lossy(line)));
                 }
                 Err(error) => return Err(error.offset_by(block.range.start + start)),
             }

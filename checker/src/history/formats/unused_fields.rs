@@ -1,11 +1,11 @@
 //! Tracks the fields that were not read, because they could change the verdict.
 //!
 //! Extra fields are normal. They are an error only if the history has no value, key or time at all,
-//! and an extra field may hold it under another name. Otherwise, each one that varies is named in
-//! a warning, and its values are kept, to be shown with a violation.
+//! and an extra field may hold it under another name. Otherwise their values are kept, so that a
+//! check can find out whether its verdict depends on them.
 
 use super::mapping::RecordField;
-use crate::common::text::{one_line, prefix_within, quote};
+use crate::common::text::{prefix_within, quote};
 use crate::history::error::{LocatedProblem, Position, Problem};
 use crate::history::event::EventType;
 use crate::history::loading::batch::{EventRow, InternTables};
@@ -135,10 +135,6 @@ impl UnusedFields {
         self.fields.last_mut()
     }
 
-    pub(crate) fn has_status_field(&self) -> bool {
-        self.fields.iter().any(|field| Signal::of_field(&field.name) == Some(Signal::Status))
-    }
-
     pub(crate) fn contains(&self, name: &str) -> bool {
         self.fields.iter().any(|field| field.name.eq_ignore_ascii_case(name))
     }
@@ -163,30 +159,8 @@ impl UnusedFields {
         self.merge(file);
     }
 
-    /// Returns the fields that have several values, or that only some operations have.
-    pub(crate) fn varying(&self) -> impl Iterator<Item = &UnusedField> {
-        let everywhere = [self.invocations, self.completions, self.invocations + self.completions];
-        self.fields.iter().filter(move |field| {
-            let first = field.values().next().map(|(_, value)| value);
-            let everywhere = if self.has_whole_operations {
-                &[everywhere[0], everywhere[2]][..]
-            } else {
-                &everywhere
-            };
-            !everywhere.contains(&field.lines.len())
-                || field.values().any(|(_, value)| Some(value) != first)
-        })
-    }
-
-    /// Returns a warning that names the [varying](Self::varying) fields.
-    pub(crate) fn warning(&self) -> Option<String> {
-        let names =
-            Vec::from_iter(self.varying().map(|field| format!("`{}`", one_line(&field.name))));
-        match &names[..] {
-            [] => None,
-            [name] => Some(format!("the field {name} varies, but was not read")),
-            names => Some(format!("the fields {} vary, but were not read", names.join(", "))),
-        }
+    pub(crate) fn fields(&self) -> &[UnusedField] {
+        &self.fields
     }
 
     /// Returns whether some field says that an operation was no plain success. Only the general

@@ -10,6 +10,7 @@ use super::event_builder::EventBuilder;
 use crate::history::error::SkippedLines;
 use crate::history::event::{Event, EventType, Process};
 use crate::history::formats::unused_fields::UnusedFields;
+use crate::history::records::fragment::Fragment;
 use crate::history::records::reading::Reading;
 use crate::history::value::intern::{IdTranslation, NameId, NameTable, ValueId, ValueTable};
 
@@ -127,8 +128,8 @@ pub(crate) struct EventBatch {
     pub(crate) tables: InternTables,
     /// Whether some event has no `index` field.
     pub(crate) lacks_index: bool,
-    /// Line number of the last event, if the file ends in the middle of that event.
-    pub(crate) cut_off: Option<u32>,
+    /// The last event, if the file ends in the middle of it.
+    pub(crate) cut_off: Option<Fragment>,
     /// Client names, by process number.
     pub(crate) clients: Vec<(u64, Arc<str>)>,
     /// Positions in `rows` of the [flagged](crate::history::operation::Operation::is_flagged) invocations, and of the

@@ -12,6 +12,7 @@ use crate::history::formats::unused_fields::UnusedFields;
 use crate::history::key_shard::{KeyShardAssigner, Share};
 use crate::history::operation::History;
 use crate::history::pairing::{HistoryBuilder, HistoryError};
+use crate::history::records::fragment::Fragment;
 use crate::history::records::reading::Reading;
 use crate::history::value::intern::ValueId;
 
@@ -143,7 +144,7 @@ pub(crate) struct BatchAssembler<S> {
     completions: CompletionOnlyDetector,
     origin: i128,
     lacks_index: bool,
-    cut_off: Option<u32>,
+    cut_off: Option<Fragment>,
     last_line: u32,
     is_empty: bool,
     has_clients: bool,
@@ -199,6 +200,14 @@ impl<W> AssembledFile<W> {
         let line = self.last_line.saturating_add(1);
         let end = (!self.damage.is_empty() && !is_reported).then_some(Warning::CutOff { line });
         self.warnings.iter().cloned().chain(end).collect()
+    }
+
+    /// Notes the warnings about a damaged end of the file, after which any record may be missing.
+    pub(crate) fn record_damage(&mut self, damage: Vec<String>) {
+        if !damage.is_empty() {
+            self.reading.fragments.push(Fragment::cut_off(self.last_line.saturating_add(1), ""));
+        }
+        self.damage = damage;
     }
 }
 
@@ -306,8 +315,9 @@ impl<S: EventSink> BatchAssembler<S> {
         })?;
         self.unused.record_present_fields(&buffered, &self.tables);
         self.sink.consume_rows(&buffered, &self.tables);
-        notes.extend(self.unused.warning());
-        let cut_off = self.cut_off.map(|line| Warning::CutOff { line });
+        let cut_off = self.cut_off.as_ref().map(|record| Warning::CutOff { line: record.line });
+        self.reading.fragments.append(&mut self.skipped.fragments);
+        self.reading.fragments.extend(self.cut_off);
         let first_named_event = self.first_named_event.filter(|_| !self.has_clients).map(|row| {
             Warning::NoClients { line: row.line, process: self.tables.resolve_process(row.actor) }
         });

@@ -4,6 +4,8 @@
 use std::io::{self, Read};
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use encoding_rs_io::{DecodeReaderBytes, DecodeReaderBytesBuilder};
+
 use super::compression::decompress;
 use crate::history::error::{count_newlines, line_of};
 use crate::history::formats::detect::HEAD_BYTES;
@@ -58,8 +60,12 @@ pub(crate) fn decode_stream<'a>(
     if head.starts_with(&rash::MAGIC) {
         return Ok(Box::new(io::Cursor::new(head).chain(stream)));
     }
-    let (text, is_list) = transcode_to_utf8(io::Cursor::new(head).chain(stream))?;
+    let mut text = to_utf8(io::Cursor::new(head).chain(stream));
+    let mut start = Vec::new();
+    text.by_ref().take(HEAD_BYTES as u64).read_to_end(&mut start)?;
+    let is_list = matches!(start.trim_ascii_start(), [b'[' | b'(', ..]);
     let max_line = if is_list { MAX_LIST_LINE_BYTES } else { MAX_LINE };
+    let text = io::Cursor::new(start).chain(text);
     let text = LengthLimitedReader { stream: text, max_line, line: 1, length: 0, blank: 0 };
     Ok(Box::new(TrailingZeroStripper {
         stream: text,
@@ -69,18 +75,13 @@ pub(crate) fn decode_stream<'a>(
     }))
 }
 
-/// Reads a text file in any encoding that a history may have: UTF-8 or UTF-16, with or without a
-/// byte order mark. The mark is removed, and CR-only line endings are converted to LF.
+/// Reads a text file in UTF-8, or in UTF-16 with a byte order mark.
 ///
 /// # Errors
 ///
 /// When `stream` cannot be read, has another encoding, or exceeds 256 MiB.
-pub fn read_text(stream: impl Read + Send) -> io::Result<String> {
-    let bytes = read_at_most(
-        transcode_to_utf8(stream)?.0,
-        MAX_TEXT_BYTES,
-        "check that it is the right file",
-    )?;
+pub fn read_text(stream: impl Read) -> io::Result<String> {
+    let bytes = read_at_most(to_utf8(stream), MAX_TEXT_BYTES, "check that it is the right file")?;
     String::from_utf8(bytes).map_err(|error| {
         let line = line_of(error.as_bytes(), error.utf8_error().valid_up_to());
         let message = format!("line {line} is neither UTF-8 nor UTF-16; save it as UTF-8");
@@ -103,90 +104,17 @@ fn read_at_most(stream: impl Read, limit: u64, remedy: &str) -> io::Result<Vec<u
     Ok(bytes)
 }
 
-/// Converts text to UTF-8 with LF or CRLF line endings. Also returns whether the text starts with
-/// `[` or `(`.
-fn transcode_to_utf8<'a>(
-    mut stream: impl Read + Send + 'a,
-) -> io::Result<(Box<dyn Read + Send + 'a>, bool)> {
-    let mut head = Vec::new();
-    stream.by_ref().take(4).read_to_end(&mut head)?;
-    let (mark, unit): (usize, Option<CodeUnitDecoder>) = match head[..] {
-        [0xEF, 0xBB, 0xBF, ..] => (3, None),
-        [0xFF, 0xFE, ..] => (2, Some(u16::from_le_bytes)),
-        [0xFE, 0xFF, ..] => (2, Some(u16::from_be_bytes)),
-        [b'\t'..=b'~', 0, b'\t'..=b'~', 0, ..] => (0, Some(u16::from_le_bytes)),
-        [0, b'\t'..=b'~', 0, b'\t'..=b'~', ..] => (0, Some(u16::from_be_bytes)),
-        _ => (0, None),
-    };
-    head.drain(..mark);
-    let mut text: Box<dyn Read + Send> = Box::new(io::Cursor::new(head).chain(stream));
-    if let Some(unit) = unit {
-        let ready = io::Cursor::default();
-        text = Box::new(Utf16Reader { stream: text, unit, pending: Vec::new(), ready });
-    }
-    let mut head = Vec::new();
-    text.by_ref().take(HEAD_BYTES as u64).read_to_end(&mut head)?;
-    let is_list = matches!(head.trim_ascii_start(), [b'[' | b'(', ..]);
-    // Ignore the last line ending when detecting CR-only files: it may be half of a CRLF, or an LF
-    // that an editor added.
-    let lines = head.trim_ascii_end();
-    let ends_in_cr = !lines.contains(&b'\n') && lines.contains(&b'\r');
-    let text = io::Cursor::new(head).chain(text);
-    Ok((if ends_in_cr { Box::new(CrToLf(text)) } else { Box::new(text) }, is_list))
+/// Removes a byte order mark, and converts UTF-16 that has one to UTF-8. Other bytes pass unchanged,
+/// so that a parser can report where they are invalid.
+fn to_utf8<R: Read>(stream: R) -> DecodeReaderBytes<R, Vec<u8>> {
+    DecodeReaderBytesBuilder::new().utf8_passthru(true).strip_bom(true).build(stream)
 }
 
-/// Replaces each CR by LF.
-struct CrToLf<R>(R);
-
-impl<R: Read> Read for CrToLf<R> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let read = self.0.read(buffer)?;
-        buffer[..read].iter_mut().filter(|byte| **byte == b'\r').for_each(|byte| *byte = b'\n');
-        Ok(read)
-    }
-}
-
-type CodeUnitDecoder = fn([u8; 2]) -> u16;
-
-/// Converts UTF-16 to UTF-8. Half a character at the very end is dropped.
-struct Utf16Reader<R> {
-    stream: R,
-    unit: CodeUnitDecoder,
-    /// Input bytes of an incomplete character.
-    pending: Vec<u8>,
-    ready: io::Cursor<Vec<u8>>,
-}
-
-impl<R: Read> Read for Utf16Reader<R> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        loop {
-            let read = self.ready.read(buffer)?;
-            if read > 0
-                || buffer.is_empty()
-                || self
-                    .stream
-                    .by_ref()
-                    .take(READ_CHUNK_BYTES as u64)
-                    .read_to_end(&mut self.pending)?
-                    == 0
-            {
-                return Ok(read);
-            }
-            let pairs = self.pending.as_chunks().0.iter();
-            let mut units: Vec<u16> = pairs.copied().map(self.unit).collect();
-            units.pop_if(|last| (0xD800..0xDC00).contains(last));
-            self.pending.drain(..2 * units.len());
-            // Invalid UTF-16 becomes invalid UTF-8, so that the parser reports its position.
-            let mut text = Vec::with_capacity(units.len());
-            for character in char::decode_utf16(units) {
-                match character {
-                    Ok(valid) => text.extend(valid.encode_utf8(&mut [0; 4]).bytes()),
-                    Err(_) => text.push(0xFF),
-                }
-            }
-            self.ready = io::Cursor::new(text);
-        }
-    }
+/// Converts `bytes` to text as [`read_text`] does, but replaces invalid bytes by U+FFFD.
+pub fn to_text_lossy(bytes: &[u8]) -> String {
+    let mut text = Vec::with_capacity(bytes.len());
+    to_utf8(bytes).read_to_end(&mut text).expect("reading from memory cannot fail");
+    String::from_utf8_lossy(&text).into_owned()
 }
 
 /// Reader that fails as soon as a line, or a stretch of white space, exceeds its length limit.

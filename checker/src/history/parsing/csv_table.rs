@@ -11,6 +11,7 @@ use super::syntax::{ParseError, ParserBuffers};
 use crate::history::formats::mapped_reader::RecordReader;
 use crate::history::formats::mapping::{Mapping, RecordField};
 use crate::history::records::flat_record::{Cell, Datum, FlatRecord, ROOT};
+use crate::history::records::fragment::Fragment;
 use crate::history::records::reading::Rule;
 use crate::history::value::Value;
 use crate::history::value::number::with_canonical_numbers;
@@ -66,12 +67,12 @@ impl CsvLayout {
         }
     }
 
-    /// Passes each row of `text` to `reader`. Returns what was skipped, and the line of the last row.
+    /// Passes each row of `text` to `reader`. Returns what was skipped.
     pub(crate) fn stream_records(
         self,
         text: &str,
         reader: &mut RecordReader<'_>,
-    ) -> Result<(ParsedRecords, Option<u32>), ParseError> {
+    ) -> Result<ParsedRecords, ParseError> {
         let mut records = ParsedRecords::default();
         let mut start = 0;
         for (line, title) in (1..).zip(text.split_inclusive('\n').take(self.title_lines)) {
@@ -93,7 +94,7 @@ impl CsvLayout {
             |column: &usize| reader.record.column(*column).used_by & RecordField::Key.bit() != 0;
         let key = columns.iter().position(is_key);
         let value_bits = RecordField::Value.bit() | RecordField::Output.bit();
-        let (mut last_row, mut padded, mut decimals) = (None, 0, 0);
+        let (mut padded, mut decimals) = (0, 0);
         let mut row = csv::StringRecord::new();
         while table.read_record(&mut row).map_err(malformed)? {
             // The position that the CSV reader reports may point at the line endings before the
@@ -142,9 +143,16 @@ impl CsvLayout {
                         .map_err(|message| ParseError::invalid_event(at, message))?;
                 }
                 reader.read_cells(cells, at, line);
-                (records.has_record, last_row) = (true, Some(line));
+                records.has_record = true;
+                if !rest.contains('\n') && !rest.ends_with('"') {
+                    let last_cell = row.iter().next_back().unwrap_or_default().trim();
+                    reader.collector.reading.open_end = Some((line, last_cell.to_owned()));
+                }
             } else if row.len() < columns.len() && !rest.contains('\n') {
-                records.cut_off = Some(line);
+                let complete = header.iter().zip(&row).take(row.len() - 1);
+                let fields = complete
+                    .map(|(name, cell)| format!("\"{name}\":\"{}\",", cell.replace('"', "")));
+                records.cut_off = Some(Fragment::cut_off(line, &fields.collect::<String>()));
             } else {
                 let message = format!(
                     "the row has {} columns and the header has {}; quote cells that contain the \
@@ -165,7 +173,7 @@ impl CsvLayout {
                 .reading
                 .add(Rule { advice, ..Rule::new("values", recorded, meaning) }, count);
         }
-        Ok((records, last_row))
+        Ok(records)
     }
 }
 

@@ -11,6 +11,7 @@ use crate::history::error::{SkippedLines, count_newlines};
 use crate::history::event::EventType;
 use crate::history::formats::mapped_reader::RecordReader;
 use crate::history::formats::mapping::{Mapping, RecordField, find_member};
+use crate::history::records::fragment::Fragment;
 use crate::history::value::Value;
 
 /// The syntax in which records are written.
@@ -38,8 +39,8 @@ pub(crate) struct ParsedRecords {
     pub(crate) skipped: SkippedLines,
     /// The first record that was skipped because it is not an event.
     pub(crate) first_skipped_record: Option<ParsedRecord>,
-    /// Line number of the last record, if the text ends in the middle of that record.
-    pub(crate) cut_off: Option<u32>,
+    /// The last record, if the text ends in the middle of it.
+    pub(crate) cut_off: Option<Fragment>,
     /// Whether some record spans lines or is inside a list, which may span lines.
     pub(crate) spans_lines: bool,
     /// Whether some record is inside a list.
@@ -143,10 +144,11 @@ fn may_be_event(record: &Value, mapping: &Mapping) -> bool {
     let has = |field| mapping.get(record, field).is_some();
     let is_log =
         || ["msg", "message", "level"].iter().any(|name| find_member(record, name).is_some());
+    // A marker or a header may have a type too, but not that of a completed operation.
+    let is_completion = matches!(mapping.event_type(record), Some(EventType::Ok | EventType::Fail));
     has(RecordField::F)
         || is_event(record, mapping)
-        || !is_log()
-            && [RecordField::Process, RecordField::Type, RecordField::Call].into_iter().any(has)
+        || !is_log() && (is_completion || has(RecordField::Process) || has(RecordField::Call))
 }
 
 /// Returns whether `text` contains the field names of an event, or is the tail of a record whose
@@ -301,7 +303,7 @@ impl<'a> RecordSplitter<'a, '_> {
                 if !has_ended || !is_last {
                     return Err(error);
                 }
-                self.records.cut_off = Some(self.line_number_at(at));
+                self.records.cut_off = Some(Fragment::cut_off(self.line_number_at(at), rest));
                 Ok(self.text.len())
             }
         }
@@ -397,7 +399,7 @@ impl<'a> RecordSplitter<'a, '_> {
         if !looks_like_event(text, mapping) {
             self.records.skipped.record_line(line, text);
         } else if end == self.text.len() && text.contains('{') && !text.trim_end().ends_with('}') {
-            self.records.cut_off = Some(line);
+            self.records.cut_off = Some(Fragment::cut_off(line, text));
         } else {
             let message = "this line looks like an event but cannot be read; repair or delete it";
             return Err(Cursor::syntax_error(at, message));

@@ -1,9 +1,10 @@
 //! Parsing of recorded timestamps: nanoseconds, fractional seconds or ISO 8601 dates.
 
+use jiff::fmt::temporal::Pieces;
+use jiff::tz::Offset;
+
 use crate::history::value::Value;
 use crate::history::value::number::Decimal;
-
-const NANOS_PER_SECOND: i128 = 1_000_000_000;
 
 /// Smallest integer timestamp that is never read as seconds, because it would overflow 64 bits when
 /// converted to nanoseconds.
@@ -66,8 +67,12 @@ fn parse_plain_fraction(spelling: &str, power: u8) -> Option<i128> {
     Some(digits.fold(i128::from(whole), |time, digit| 10 * time + i128::from(digit - b'0')))
 }
 
-/// Converts a time, which may be written as text, to nanoseconds.
-pub(crate) fn to_nanoseconds(time: &Value, TimeUnit(power): TimeUnit) -> Result<i128, String> {
+/// Converts a time, which may be written as text, to nanoseconds. `zones` notes the form of a date.
+pub(crate) fn to_nanoseconds(
+    time: &Value,
+    TimeUnit(power): TimeUnit,
+    zones: &mut DateZones,
+) -> Result<i128, String> {
     let parsed = match time {
         Value::Int(number) => Some(i128::from(*number) * 10i128.pow(power.into())),
         Value::Number(spelling) | Value::Text(spelling) => {
@@ -78,7 +83,8 @@ pub(crate) fn to_nanoseconds(time: &Value, TimeUnit(power): TimeUnit) -> Result<
             reject_spreadsheet_formatting(spelling)?;
             match Decimal::parse(spelling).or_else(|| parse_space_separated_number(spelling)) {
                 Some(number) => number.scaled_by_power_of_ten(power.into()),
-                None => parse_date(spelling),
+                None if starts_with_year(spelling) => Some(parse_date(spelling, zones)?),
+                None => None,
             }
         }
         _ => None,
@@ -122,48 +128,45 @@ fn parse_space_separated_number(spelling: &str) -> Option<Decimal> {
     is_grouped.then(|| Decimal::parse(&groups().collect::<String>()))?
 }
 
-/// Parses `2026-12-25T10:00:01.5+01:00` as nanoseconds since 1970. Without an offset it is UTC.
-fn parse_date(text: &str) -> Option<i128> {
-    let (day, rest) = text.split_once(['T', 't', ' '])?;
-    let (clock, zone) = rest.split_at(rest.find(['Z', 'z', '+', '-', ' ']).unwrap_or(rest.len()));
-    let without_seconds = || parse_three_numbers(&format!("{clock}:00"), ':');
-    let (clock, fraction) = clock.split_once(['.', ',']).unwrap_or((clock, "0"));
-    // Go's logger writes `2026/12/25`.
-    let [year, month, day] =
-        parse_three_numbers(day, '-').or_else(|| parse_three_numbers(day, '/'))?;
-    let [hour, minute, second] = parse_three_numbers(clock, ':').or_else(without_seconds)?;
-    let is_valid = (1..=12).contains(&month) && (1..=31).contains(&day) && year >= 1970;
-    if !is_valid || hour > 24 || minute > 59 || second > 60 {
-        return None;
-    }
-    // Count years from March, so that the leap day is the last day of its year.
-    let (year, month) = if month > 2 { (year, month - 3) } else { (year - 1, month + 9) };
-    let days = year * 365 + year / 4 - year / 100 + year / 400 + (153 * month + 2) / 5 + day;
-    let seconds =
-        (((days - 719_469) * 24 + hour) * 60 + minute - parse_utc_offset(zone.trim())?) * 60;
-    ((seconds + second) * NANOS_PER_SECOND)
-        .checked_add(Decimal::parse(&format!("0.{fraction}"))?.scaled_by_power_of_ten(9)?)
+/// Whether the dates of a history have a time zone.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct DateZones {
+    pub(crate) has_zoned: bool,
+    pub(crate) has_local: bool,
 }
 
-fn parse_three_numbers(text: &str, separator: char) -> Option<[i128; 3]> {
-    let mut parts = text.split(separator).map(|part| part.parse::<u16>().ok().map(i128::from));
-    let numbers = [parts.next()??, parts.next()??, parts.next()??];
-    parts.next().is_none().then_some(numbers)
+impl DateZones {
+    /// Returns whether some dates have a zone and others have none, so that they cannot be compared.
+    pub(crate) fn are_mixed(self) -> bool {
+        self.has_zoned && self.has_local
+    }
 }
 
-/// Parses `Z`, `+01`, `+0100` or `+01:00` as minutes east of UTC.
-fn parse_utc_offset(zone: &str) -> Option<i128> {
-    if matches!(zone, "" | "Z" | "z" | "UTC") {
-        return Some(0);
+fn starts_with_year(text: &str) -> bool {
+    matches!(text.as_bytes(), [b'0'..=b'9', _, _, b'0'..=b'9', b'-' | b'/', ..])
+}
+
+/// Parses `2026-12-25T10:00:01.5+01:00` as nanoseconds since 1970. Dates without a zone are only
+/// compared with each other, so they count as UTC.
+fn parse_date(text: &str, zones: &mut DateZones) -> Result<i128, String> {
+    // Go's logger writes `2026/12/25`, and many programs put a space before the zone.
+    let standard =
+        text.replacen('/', "-", 2).replace(" UTC", "Z").replace(" +", "+").replace(" -", "-");
+    let invalid = |why: jiff::Error| format!("the time is {text:?}, which is no date ({why})");
+    let pieces = Pieces::parse(&standard).map_err(invalid)?;
+    let time = pieces.time().ok_or_else(|| format!("the date {text} has no time of day"))?;
+    let offset = pieces.to_numeric_offset();
+    zones.has_zoned |= offset.is_some();
+    zones.has_local |= offset.is_none();
+    if zones.are_mixed() {
+        let (this, earlier) = if offset.is_some() { ("a", "none") } else { ("no", "one") };
+        return Err(format!(
+            "the date {text} has {this} time zone, but another has {earlier}; give every date its \
+             zone, such as Z or +01:00"
+        ));
     }
-    let digits = zone.strip_prefix(['+', '-'])?.replace(':', "");
-    let number = i128::from(digits.parse::<u16>().ok()?);
-    let minutes = match digits.len() {
-        2 => number * 60,
-        4 => number / 100 * 60 + number % 100,
-        _ => return None,
-    };
-    Some(if zone.starts_with('-') { -minutes } else { minutes })
+    let instant = offset.unwrap_or(Offset::UTC).to_timestamp(pieces.date().to_datetime(time));
+    Ok(instant.map_err(invalid)?.as_nanosecond())
 }
 
 #[cfg(test)]
@@ -176,6 +179,7 @@ mod tests {
             to_nanoseconds(
                 &time,
                 if in_seconds { TimeUnit::SECONDS } else { TimeUnit::NANOSECONDS },
+                &mut DateZones::default(),
             )
             .ok()
         };
@@ -184,7 +188,7 @@ mod tests {
         }
         assert_eq!(time("-0.25".into(), true), Some(-250_000_000));
         assert_eq!([time(7.into(), false), time("7".into(), false)], [Some(7); 2]);
-        assert_eq!([time(7.into(), true), time("7".into(), true)], [Some(7 * NANOS_PER_SECOND); 2]);
+        assert_eq!([time(7.into(), true), time("7".into(), true)], [Some(7_000_000_000); 2]);
         for text in ["", ".", ".5", "noon", "1.5s", "2026-13-17T17:53:00.5Z", "1.-5", "+1"] {
             assert_eq!(time(text.into(), true), None, "{text}");
         }

@@ -139,23 +139,19 @@ fn read_records(
     reader.merged = merged;
     reader.numbers_records = is_one_line(text.as_bytes());
     let table = CsvLayout::detect(text, mapping).filter(|_| format == Format::Jsonl);
-    let (rest, last_row) = match (table, format) {
+    let rest = match (table, format) {
         (Some(table), _) => table.stream_records(text, &mut reader)?,
         (None, Format::Edn | Format::PorcupineKv) => {
-            (records::stream_records(text, RecordSyntax::Edn, &mut reader)?, None)
+            records::stream_records(text, RecordSyntax::Edn, &mut reader)?
         }
-        (None, _) => (records::stream_records(text, RecordSyntax::Json, &mut reader)?, None),
+        (None, _) => records::stream_records(text, RecordSyntax::Json, &mut reader)?,
     };
     let has_none = !rest.has_record && rest.first_skipped_record.is_none();
     if has_none && rest.skipped.warning().is_some() {
         let at = text.len() - text.trim_ascii_start().len();
         return Err(Cursor { text, at }.expected_error("`{`"));
     }
-    // Without its newline, the last cell of a table may have lost characters.
-    let unterminated = last_row.filter(|_| !text.ends_with('\n') && rest.cut_off.is_none());
-    let (batch, mut warnings) = reader.finish(rest)?;
-    warnings.extend(unterminated.map(|line| Warning::Unterminated { line }));
-    Ok((batch, warnings))
+    reader.finish(rest)
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@
 //! 0, an argument of `increment` or `decrement` that is always 0, and an empty key.
 
 pub(crate) mod flat_record;
+pub(crate) mod fragment;
 pub(crate) mod numbering;
 pub(crate) mod outcome_words;
 pub(crate) mod outcomes;

@@ -84,8 +84,11 @@ impl ProcessAllocator {
         let name = self.names.entry(client).or_insert_with(|| format!("process {client}").into());
         let name = Arc::clone(name);
         self.names.insert(process, name);
-        self.splits += 1;
-        self.first_split.get_or_insert(Split { client, line, cause });
+        // The checks restore a client's order across an indeterminate operation.
+        if !matches!(cause, SplitCause::Indeterminate) {
+            self.splits += 1;
+            self.first_split.get_or_insert(Split { client, line, cause });
+        }
         process
     }
 
@@ -111,14 +114,13 @@ impl ProcessAllocator {
         }
     }
 
-    /// Returns a warning if any client was split.
+    /// Returns a warning if the operations of any client cannot be ordered.
     pub(crate) fn split_warning(&self) -> Option<String> {
         let Split { client, line, cause } = self.first_split?;
         let client = one_line(self.names.get(&client)?);
         let cause = match cause {
             SplitCause::Overlap => "has several operations at once",
-            SplitCause::UnknownOrder => "has operations with equal times in an unknown order",
-            SplitCause::Indeterminate => "continues after an indeterminate operation",
+            _ => "has operations with equal times in an unknown order",
         };
         let splits = match self.splits {
             1 => "a client was split into two processes on".to_owned(),

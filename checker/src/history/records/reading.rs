@@ -3,8 +3,10 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use super::fragment::Fragment;
 use super::outcomes::OutcomeCounts;
 use crate::common::text::{one_line, quote};
+use crate::history::parsing::time::DateZones;
 use crate::history::value::Value;
 
 /// Maximum number of lines for one function and meaning. Error messages may all differ.
@@ -66,6 +68,12 @@ pub(crate) struct Reading {
     pub(crate) unmatched: Option<Vec<String>>,
     /// Likewise, an error for each path in `--map` that no record has.
     pub(crate) path_errors: Option<Vec<String>>,
+    pub(crate) zones: DateZones,
+    /// The operations that the reader could not read, or not completely.
+    pub(crate) fragments: Vec<Fragment>,
+    /// The last line and its last word, if the file ends without a newline in a format in which
+    /// that word may have lost characters.
+    pub(crate) open_end: Option<(u32, String)>,
 }
 
 impl Reading {
@@ -78,6 +86,10 @@ impl Reading {
     /// Adds the reading of more records of the same history.
     pub(crate) fn merge(&mut self, other: &Reading) {
         self.is_foreign |= other.is_foreign;
+        self.zones.has_zoned |= other.zones.has_zoned;
+        self.zones.has_local |= other.zones.has_local;
+        self.fragments.extend_from_slice(&other.fragments);
+        self.open_end = other.open_end.clone().or(self.open_end.take());
         other.rules.iter().for_each(|(rule, records)| self.add(rule.clone(), *records));
         for (outcome, records) in &other.outcomes {
             *self.outcomes.entry(outcome.clone()).or_default() += records;

@@ -2,7 +2,7 @@
 
 use std::hint::select_unpredictable;
 
-use rustc_hash::FxHashSet;
+use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::history::operation::{History, NEVER, Operation, Outcome};
 use crate::history::value::Value;
@@ -97,21 +97,57 @@ pub(crate) struct RegisterDecoder<'a> {
     history: &'a History,
     register: &'a CasRegister,
     functions: Vec<RegisterFunction>,
+    /// For each key, the position from which it has certainly been written. It is `None` unless the
+    /// register has a named initial value, which a read of `nil` may then stand for.
+    first_writes: Option<FxHashMap<Option<ValueId>, u32>>,
 }
 
 impl<'a> RegisterDecoder<'a> {
     pub(crate) fn new(history: &'a History, register: &'a CasRegister) -> Self {
         let function = |name| match name {
-            "read" | "r" => RegisterFunction::Read,
-            "write" | "w" => RegisterFunction::Write,
+            "read" | "r" | "get" => RegisterFunction::Read,
+            "write" | "w" | "put" => RegisterFunction::Write,
             "cas" if register.has_cas => RegisterFunction::Cas,
             _ => RegisterFunction::Unknown,
         };
-        RegisterDecoder {
-            history,
-            register,
-            functions: history.functions().map(function).collect(),
+        let functions = history.functions().map(function).collect();
+        let mut decoder = RegisterDecoder { history, register, functions, first_writes: None };
+        if !register.initial_value.is_nil() && register.nil == NilRead::Absent {
+            decoder.first_writes = Some(decoder.find_first_writes());
         }
+        decoder
+    }
+
+    /// Returns, for each key, the earliest completion of an operation that is impossible while the
+    /// key has never been written.
+    ///
+    /// Any other operation that is invoked before that position can be ordered before all writes,
+    /// because only such operations precede it. So exactly those reads of `nil` can be reads of the
+    /// initial state.
+    fn find_first_writes(&self) -> FxHashMap<Option<ValueId>, u32> {
+        let initial = self.register.initial;
+        let mut first_writes = FxHashMap::default();
+        for operation in self.history.operations().filter(|it| it.outcome() == Outcome::Ok) {
+            let shows_write = match self.decode(operation) {
+                Ok(Some(Read(value))) => value != initial && value != ValueId::NIL,
+                Ok(Some(Cas(expected, new))) => expected != initial || new != initial,
+                Ok(Some(CasMismatch(expected))) => expected == initial,
+                Ok(Some(Write(_))) => true,
+                Ok(Some(ReadUnknown) | None) | Err(_) => false,
+            };
+            if shows_write {
+                let first = first_writes.entry(operation.key_id()).or_insert(NEVER);
+                *first = operation.ret().min(*first);
+            }
+        }
+        first_writes
+    }
+
+    /// Returns whether a read of `nil` may be one of the named initial value.
+    fn may_precede_writes(&self, read: Operation<'_>) -> bool {
+        self.first_writes.as_ref().is_some_and(|first_writes| {
+            first_writes.get(&read.key_id()).is_none_or(|first| read.call() < *first)
+        })
     }
 
     /// Fast path: decodes a successful read or write of a non-nil value. Returns `None` for
@@ -138,6 +174,9 @@ impl<'a> RegisterDecoder<'a> {
             (RegisterFunction::Read, Outcome::Info) => None,
             (RegisterFunction::Read, _) => Some(match (operation.output_id(), self.register.nil) {
                 (ValueId::NIL, NilRead::Unknown) => ReadUnknown,
+                (ValueId::NIL, _) if self.may_precede_writes(operation) => {
+                    Read(self.register.initial)
+                }
                 (value, _) => Read(value),
             }),
             (RegisterFunction::Write, _) => Some(Write(operation.input_id())),

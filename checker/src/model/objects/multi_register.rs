@@ -8,7 +8,7 @@
 use indexmap::IndexMap;
 use rustc_hash::{FxBuildHasher, FxHashMap, FxHashSet};
 
-use crate::history::operation::{History, NEVER, Operation, Outcome};
+use crate::history::operation::{History, NEVER, OpId, Operation, Outcome};
 use crate::history::value::Value;
 use crate::history::value::intern::ValueId;
 use crate::model::built_in::NilRead;
@@ -64,6 +64,7 @@ pub(crate) fn decode_parts(
             }
             let specification =
                 MultiRegister::new(history, registers.into_keys().collect(), initial);
+            specification.accept_early_nil_reads(history, &ids, &mut decoded);
             let mut decoded = decoded.into_iter();
             decode_part(history, key, &ids, specification, |_, _| Ok(decoded.next().flatten()))
         })
@@ -87,7 +88,9 @@ fn decode_transaction(
         true => malformed_result_error(operation, expected),
         false => malformed_argument_error(operation, expected),
     };
-    let transaction = if is_ok { operation.output_id() } else { operation.input_id() };
+    // A transaction that only writes needs no result.
+    let has_result = is_ok && operation.output_id() != ValueId::NIL;
+    let transaction = if has_result { operation.output_id() } else { operation.input_id() };
     let steps = history.values().items(transaction).ok_or_else(|| malformed(operation))?;
     let mut micro = Vec::with_capacity(steps.len());
     for &step in steps {
@@ -98,7 +101,7 @@ fn decode_transaction(
         match history.values().atom(f).and_then(Value::as_text) {
             Some("write" | "w") => micro.push(Write(number, value)),
             Some("expect") => micro.push(Read(number, value)),
-            Some("read" | "r") => {
+            Some("read" | "r") if has_result || !is_ok => {
                 let unknown = value == ValueId::NIL && nil == NilRead::Unknown;
                 if is_ok && !unknown {
                     micro.push(Read(number, value));
@@ -125,6 +128,51 @@ impl MultiRegister {
             initial: initial_values.iter().map(id).collect(),
             initial_values,
             registers,
+        }
+    }
+
+    /// Turns the reads of `nil` that may precede a register's first write into reads of its named
+    /// initial value. `transactions` has the decoded form of each of `ids`.
+    fn accept_early_nil_reads(
+        &self,
+        history: &History,
+        ids: &[OpId],
+        transactions: &mut [Option<Vec<MicroOperation>>],
+    ) {
+        let mut first_writes = vec![NEVER; self.registers.len()];
+        let mut deleted = FxHashSet::default();
+        for (id, steps) in ids.iter().zip(&*transactions) {
+            let operation = history.operation(*id);
+            for step in steps.iter().flatten().filter(|_| operation.outcome() != Outcome::Fail) {
+                let (Read(register, value) | Write(register, value)) = *step;
+                let is_initial = [ValueId::NIL, self.initial[register as usize]].contains(&value);
+                if matches!(step, Write(..)) || !is_initial {
+                    let first = &mut first_writes[register as usize];
+                    *first = operation.ret().min(*first);
+                }
+                deleted.extend((*step == Write(register, ValueId::NIL)).then_some(register));
+            }
+        }
+        for (id, steps) in ids.iter().zip(transactions) {
+            let call = history.operation(*id).call();
+            let Some(steps) = steps else { continue };
+            let mut written = Vec::new();
+            steps.retain_mut(|step| match *step {
+                Write(register, _) => {
+                    written.push(register);
+                    true
+                }
+                Read(register, ValueId::NIL)
+                    if call < first_writes[register as usize]
+                        && !written.contains(&register)
+                        && self.initial[register as usize] != ValueId::NIL =>
+                {
+                    *step = Read(register, self.initial[register as usize]);
+                    // After a write of `nil`, the read may have seen either state.
+                    !deleted.contains(&register)
+                }
+                Read(..) => true,
+            });
         }
     }
 }

@@ -210,7 +210,10 @@ fn convert_to_transactions(history: &operation::History) -> Result<History, Inva
             EventKind::Completion => {
                 let place = operation.return_place().unwrap_or(Place { line: 0, event: 0 });
                 let is_ok = operation.outcome() == Outcome::Ok;
-                let value = if is_ok { operation.output_id() } else { operation.input_id() };
+                let has_result = is_ok
+                    && (operation.output_id() != ValueId::NIL
+                        || has_reads(history, operation.input_id()));
+                let value = if has_result { operation.output_id() } else { operation.input_id() };
                 (value, place, operation.return_time(), is_ok)
             }
         };
@@ -298,6 +301,16 @@ fn record_predicate_read(
     let last = builder.history.predicate_reads.len() - 1;
     builder.push_op(0, OpKind::ReadPredicate, last as i64);
     true
+}
+
+/// Returns whether any of `steps` reads, so that the transaction needs a result.
+fn has_reads(history: &operation::History, steps: ValueId) -> bool {
+    let values = history.values();
+    let is_read = |step: &ValueId| {
+        let f = values.items(*step).and_then(|step| values.atom(*step.first()?)?.as_text());
+        f.is_some_and(|f| f.eq_ignore_ascii_case("r") || f.eq_ignore_ascii_case("rp"))
+    };
+    values.items(steps).unwrap_or_default().iter().any(is_read)
 }
 
 /// Parses `value` as a list of `[f key value]` micro-operations, and adds them to the current

@@ -2,17 +2,16 @@
 
 use rustc_hash::FxHashMap;
 
+use crate::common::text::quote;
 use crate::consistency::guarantee::Guarantee;
 use crate::history::operation::{History, NEVER, Operation, Outcome};
 use crate::history::value::Value;
 use crate::history::value::intern::ValueId;
-use crate::model::built_in::Model;
+use crate::model::built_in::{Model, UpdateResults};
 use crate::model::objects::kv::found_nothing;
-use crate::model::objects::kv::results::meaning_of;
 use crate::transactions::level::{Isolation, Level, Order};
 use crate::transactions::report::{Answer, Report};
 use crate::verdict::guarantees::{LINEARIZABLE, Row, Status};
-use crate::verdict::input::detect::UNCHECKED_RESULTS;
 use crate::verdict::input::results::{is_acknowledgement, is_refusal};
 use crate::verdict::input::subject::Subject;
 
@@ -62,6 +61,8 @@ pub(crate) fn unchecked_fields_warning(
         Subject::Collection(collection) => collection.name(),
         Subject::Transactions(_) => "transactions",
     };
+    // Every result of a key-value store is an acknowledgement, is checked, or was declared unchecked.
+    let has_settled_results = model == "kv" && history.result_meanings.is_some();
     let mut unchecked = Vec::new();
     if matches!(model, "etcd" | "transactions") {
         let keyed = history.operations().find(|it| it.key_id().is_some());
@@ -76,7 +77,7 @@ pub(crate) fn unchecked_fields_warning(
             Ignored::Argument => contradicts(history, argument, result),
             Ignored::ArgumentAndResult if contradicts(history, argument, ValueId::NIL) => true,
             Ignored::ArgumentAndResult if found_nothing(history, operation) => false,
-            _ if meaning_of(history, operation).is_some() => false,
+            _ if has_settled_results => false,
             Ignored::Result | Ignored::ArgumentAndResult => has_own_result(history, operation),
             Ignored::Operation => !has_checked_releases,
         };
@@ -93,18 +94,6 @@ pub(crate) fn unchecked_fields_warning(
             Ignored::Result | Ignored::ArgumentAndResult => format!("the result of `{f}` ({ret})"),
             Ignored::Operation | Ignored::Nothing => format!("every `{f}` ({call})"),
         });
-    }
-    let found_a_value = |operation: &Operation<'_>| {
-        operation.f() == "delete"
-            && operation.output() == Value::Bool(true)
-            && meaning_of(history, *operation).is_none()
-    };
-    if model == "kv"
-        && history.functions().any(|f| f == "delete")
-        && let Some(delete) = history.operations().find(found_a_value)
-    {
-        let place = delete.return_place().unwrap_or(delete.call_place());
-        unchecked.push(format!("whether a `delete` that returned true found a value ({place})"));
     }
     (!unchecked.is_empty())
         .then(|| format!("not checked by the model {subject}: {}", unchecked.join(", ")))
@@ -184,19 +173,21 @@ pub(crate) fn session_causal_warning(required: &[Level], report: &Report) -> Opt
 /// Returns a warning if most reads of a register could have returned any of its values, because an
 /// indeterminate operation had tried to write each of them.
 pub(crate) fn timeouts_warning(history: &History, subject: &Subject) -> Option<String> {
-    let Subject::Object(Model::Register { .. } | Model::CasRegister { .. }) = subject else {
+    let Subject::Object(Model::Register { .. } | Model::CasRegister { .. } | Model::Kv { .. }) =
+        subject
+    else {
         return None;
     };
     let mut first_timeouts = FxHashMap::default();
     let timeouts = history.operations().filter(|it| it.outcome() == Outcome::Info);
-    for write in timeouts.filter(|it| matches!(it.f(), "write" | "w")) {
+    for write in timeouts.filter(|it| matches!(it.f(), "write" | "w" | "put")) {
         first_timeouts.entry((write.key_id(), write.input_id())).or_insert(write.call());
     }
     if first_timeouts.len() < 2 {
         return None;
     }
     let is_read =
-        |it: &Operation<'_>| matches!(it.f(), "read" | "r") && it.outcome() == Outcome::Ok;
+        |it: &Operation<'_>| matches!(it.f(), "read" | "r" | "get") && it.outcome() == Outcome::Ok;
     let reads = || history.operations().filter(is_read);
     // For each key, the position by which each value that is ever read has such a write.
     let mut covered_at = FxHashMap::default();
@@ -245,12 +236,25 @@ pub(crate) fn coarse_clock_warning(history: &History) -> Option<String> {
     })
 }
 
-/// Says why a history is undecided whose updates `f` may or may not return values.
-pub(crate) fn doubtful_results(f: &str) -> String {
+/// Says why a history is undecided that is linearizable only while its results are unchecked.
+/// `violation` is the report of the meanings that fit longest.
+pub(crate) fn misfit_results(
+    violation: &crate::verdict::report::Report,
+    history: &History,
+) -> String {
+    let (mut meanings, mut clauses) = (Vec::new(), Vec::new());
+    for (f, meaning) in history.functions().zip(&violation.result_meanings) {
+        let Some(meaning) = *meaning else { continue };
+        clauses.push(format!("`{f}` returns {meaning}"));
+        meanings.extend((!meanings.contains(&meaning)).then_some(meaning));
+    }
+    let [stated, unchecked] = [meanings, Vec::new()]
+        .map(|meanings| quote(Model::Kv { results: UpdateResults::Stated(meanings) }.to_string()));
+    let proof = violation.counterexample.as_ref().map_or("", |found| found.explanation.sentence());
     format!(
-        "there is a violation only if `{f}` returns the key's value, and null for a missing key; if \
-         it returns something else, such as a length or a version, use --model '{UNCHECKED_RESULTS}'. \
-         Otherwise write strings or large numbers, which cannot be mistaken for those"
+        "there is a violation if {}; if so, use --model {stated}, and otherwise --model {unchecked}. \
+         With that meaning: {proof}",
+        clauses.join(" and ")
     )
 }
 

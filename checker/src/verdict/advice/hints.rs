@@ -3,6 +3,7 @@
 
 use rustc_hash::FxHashSet;
 
+use crate::collections::Collection;
 use crate::common::text::quote;
 use crate::engines::options::Options;
 use crate::history::operation::{History, Operation, Outcome};
@@ -11,13 +12,9 @@ use crate::history::value::Value;
 use crate::history::value::intern::ValueId;
 use crate::model::budget::{Budget, Limit};
 use crate::model::built_in::{Model, NilRead};
-use crate::model::cause::Cause;
-use crate::model::objects::kv::found_nothing;
 use crate::transactions::anomaly::Anomaly;
 use crate::verdict::finding::VerdictKind;
 use crate::verdict::guarantees::{first_violated, undecided};
-use crate::verdict::input::detect::{RETRIED_DELETES, UNCHECKED_RESULTS};
-use crate::verdict::input::results::forget_results_of_deletes;
 use crate::verdict::input::subject::{Subject, Transactions};
 use crate::verdict::report::Report;
 use crate::verdict::spec::{Extra, Spec};
@@ -45,14 +42,8 @@ pub(crate) fn hint(
                 .then(|| hint.to_owned())
         }
         (_, VerdictKind::Violation) => keyed_hint(history)
-            .or_else(|| checked.results_hint())
-            .or_else(|| checked.retried_deletes_hint())
+            .or_else(|| checked.overdraft_hint())
             .or_else(|| checked.violation_hint()),
-        (Some(Subject::Object(model)), verdict)
-            if verdict == VerdictKind::Valid || report.witness.is_some() =>
-        {
-            checked.ignored_nil_reads_hint(model)
-        }
         _ => None,
     }
 }
@@ -104,78 +95,56 @@ struct Checked<'a> {
 }
 
 impl Checked<'_> {
-    /// Checks the history again as `model`, without explaining the result.
-    fn check_as(&self, model: Model, limit: Limit) -> Option<Report> {
-        self.check_other(self.history, model, limit)
-    }
-
-    fn check_other(&self, history: &History, model: Model, limit: Limit) -> Option<Report> {
+    /// Checks the history again as `subject`, without explaining the result.
+    fn check_as(&self, subject: &Subject, limit: Limit) -> Option<Report> {
         let limits = Options { limit, explanation_limit: Limit::Steps(0), ..self.spec.limits };
         let spec = self.spec.clone().limits(limits).certify(false).extra(Extra::Nothing);
-        spec.check_as(&Subject::Object(model), history).ok()
+        spec.check_as(subject, self.history).ok()
     }
 
-    /// Returns a hint if the history is not linearizable only because of what its updates returned.
-    fn results_hint(&self) -> Option<String> {
-        let is_decisive = first_violated(&self.report.guarantees)?.guarantee
-            == crate::verdict::guarantees::LINEARIZABLE;
-        (is_decisive && !self.report.result_meanings.is_empty()).then(|| {
-            format!(
-                "this violation rests on the results of updates, and no other meaning fits them \
-                 either; if they are neither values nor flags, or if clients retry updates, use \
-                 --model '{UNCHECKED_RESULTS}'"
-            )
-        })
+    /// Returns the flag for `subject`, if the history has no violation as that.
+    fn excusing_flag(&self, subject: &Subject) -> Option<String> {
+        let report = self.check_as(subject, self.budget.quarter().remaining())?;
+        let is_excused = first_violated(&report.guarantees).is_none();
+        is_excused.then(|| format!("--model {}", quote(subject.to_string())))
     }
 
-    /// Returns a hint if the history has a violation only because of deletes that found nothing.
-    fn retried_deletes_hint(&self) -> Option<String> {
-        let history = self.history;
-        if self.report.subject != Some(Subject::Object(Model::Kv))
-            || !history.operations().any(|operation| found_nothing(history, operation))
-        {
+    /// Returns a hint if a bank's only fault is a negative balance.
+    fn overdraft_hint(&self) -> Option<String> {
+        let Some(Subject::Collection(Collection::Bank { total, negative: false })) =
+            self.report.subject
+        else {
             return None;
-        }
-        let mut retried = history.clone();
-        forget_results_of_deletes(&mut retried);
-        let report = self.check_other(&retried, Model::Kv, self.budget.remaining())?;
-        let rests = match (first_violated(&report.guarantees), undecided(&report.guarantees)) {
-            (Some(_), _) => return None,
-            (None, Some(_)) => "may rest",
-            (None, None) => "rests",
         };
-        Some(format!(
-            "this violation {rests} only on deletes that found nothing; if clients retry deletes, an \
-             earlier attempt may have removed the value, so use --model '{RETRIED_DELETES}'"
-        ))
+        let flag =
+            self.excusing_flag(&Subject::Collection(Collection::Bank { total, negative: true }))?;
+        Some(format!("if accounts may be overdrawn, use {flag}"))
     }
 
-    /// Returns a hint if the history is valid only because its reads of `nil` are ignored.
-    fn ignored_nil_reads_hint(&self, model: &Model) -> Option<String> {
-        let mut strict = model.clone();
-        if std::mem::replace(meaning_of_nil(&mut strict)?, NilRead::Absent) == NilRead::Absent {
-            return None;
-        }
-        let reads: usize = self.history.operations().map(count_nil_reads).sum();
-        if reads == 0 {
-            return None;
-        }
-        let mut suggestion = strict.to_string();
-        // Without options, the meaning of `nil` would depend on the file's format.
-        if suggestion == strict.name() {
-            suggestion += "(nil=absent)";
-        }
-        let depends = match self.check_as(strict, self.budget.remaining())?.verdict() {
-            verdict if verdict == self.report.verdict() => return None,
-            VerdictKind::Valid => return None,
-            VerdictKind::Violation => "depends",
-            VerdictKind::Unknown => "may depend",
+    /// Returns a hint if the violation rests on reads of `nil`, which some clients record for an
+    /// unknown result. `suspect` is the operation that cannot be explained.
+    fn nil_hint(&self, model: Option<&Model>, suspect: Operation<'_>) -> Option<String> {
+        let has = |function: &str| self.history.functions().any(|f| f == function);
+        let mut lenient = match model {
+            Some(Model::Kv { .. }) if !has("append") && !has("delete") => {
+                (if has("cas") { "cas-register" } else { "register" }).parse().ok()
+            }
+            model => model.cloned(),
         };
-        let noun = if reads == 1 { "read" } else { "reads" };
+        let Some(nil @ NilRead::Absent) = lenient.as_mut().and_then(meaning_of_nil) else {
+            let hint =
+                "if nil means that the result is unknown, record such an operation as `info`";
+            return (count_nil_reads(suspect) > 0).then(|| hint.to_owned());
+        };
+        *nil = NilRead::Unknown;
+        let row = first_violated(&self.report.guarantees)?;
+        let mut proof =
+            row.operations.iter().map(|line| self.history.operation(line.id)).chain([suspect]);
+        proof.find(|operation| count_nil_reads(*operation) > 0)?;
+        let flag = self.excusing_flag(&Subject::Object(lenient?))?;
         Some(format!(
-            "this verdict {depends} on ignoring {reads} {noun} of nil, as Knossos does; if nil means \
-             that there was no value, use --model {}",
-            quote(suggestion)
+            "this violation rests on a read of nil, which means that there was no value; if it means \
+             that the result is unknown, as in Knossos, use {flag}"
         ))
     }
 
@@ -196,15 +165,9 @@ impl Checked<'_> {
             _ => (&*report.model, None),
         };
         let initial = || match model {
+            _ if self.spec.names_initial_value() => None,
             Some(model @ (Model::Register { .. } | Model::CasRegister { .. })) => {
                 self.initial_value_hint(model, suspect)
-            }
-            Some(Model::MultiRegister { initial, nil }) => {
-                let cause = report.counterexample.as_ref()?.explanation.cause;
-                if cause != Cause::ValueFromNowhere {
-                    return None;
-                }
-                initial_values_hint(history, suspect, initial, *nil)
             }
             _ => initial_state_hint(name, history, suspect),
         };
@@ -212,38 +175,22 @@ impl Checked<'_> {
             .or_else(|| failed_timeout_hint(history, suspect))
             .or_else(initial)
             .or_else(|| missing_results_hint(history, suspect))
-            .or_else(|| nil_hint(model, suspect))
+            .or_else(|| self.nil_hint(model, suspect))
     }
 
     /// Suggests an initial value for a register.
     fn initial_value_hint(&self, model: &Model, suspect: Operation<'_>) -> Option<String> {
-        let remedy = |value: &Value| {
-            suggest_model(self.history, with_initial_value(model, value))
-                .unwrap_or_else(|| "begin the history with a write of it".to_owned())
+        let value = self.find_initial_value(model, suspect)?;
+        let named = with_initial_value(model, &value);
+        let remedy = match named.to_string().parse().as_ref() == Ok(&named) {
+            true => format!("use --model {}", quote(named.to_string())),
+            false => "begin the history with a write of it".to_owned(),
         };
-        if let Some(value) = self.find_initial_value(model, suspect) {
-            let holds = match self.report.counterexample {
-                Some(_) => "the history is linearizable",
-                None => "the guarantees hold",
-            };
-            return Some(format!(
-                "{holds} if {value} is the initial value; if so, {}",
-                remedy(&value)
-            ));
-        }
-        let (Model::Register { initial, .. } | Model::CasRegister { initial, .. }) = model else {
-            return None;
+        let holds = match self.report.counterexample {
+            Some(_) => "the history is linearizable",
+            None => "the guarantees hold",
         };
-        let observed = observed_value(suspect);
-        let is_initial = initial.is_nil()
-            && !earlier(self.history, suspect).any(is_overwrite)
-            && is_unwritten(self.history, suspect, &observed);
-        is_initial.then(|| {
-            format!(
-                "nothing had been written yet; if {observed} is the initial value, {}",
-                remedy(&observed)
-            )
-        })
+        Some(format!("{holds} if {value} is the initial value; if so, {remedy}"))
     }
 
     /// Returns an initial value with which a register satisfies the specification, if a short
@@ -280,9 +227,9 @@ impl Checked<'_> {
                 Some(_) => Limit::Steps(100_000),
                 None => self.budget.quarter().remaining(),
             };
-            self.check_as(with_initial_value(model, value), limit).is_some_and(|it| {
-                first_violated(&it.guarantees).or(undecided(&it.guarantees)).is_none()
-            })
+            self.check_as(&Subject::Object(with_initial_value(model, value)), limit).is_some_and(
+                |it| first_violated(&it.guarantees).or(undecided(&it.guarantees)).is_none(),
+            )
         })
     }
 }
@@ -304,16 +251,6 @@ fn meaning_of_nil(model: &mut Model) -> Option<&mut NilRead> {
         | Model::MultiRegister { nil, .. } => Some(nil),
         _ => None,
     }
-}
-
-/// Suggests checking `history` as `model`, which has initial values, if `--model` can express them.
-fn suggest_model(history: &History, mut model: Model) -> Option<String> {
-    // Without reads of `nil`, its meaning is irrelevant, so use the default and omit `nil=`.
-    if history.operations().all(|operation| count_nil_reads(operation) == 0) {
-        *meaning_of_nil(&mut model)? = NilRead::Unknown;
-    }
-    let option = model.to_string();
-    (option.parse() == Ok(model)).then(|| format!("use --model {}", quote(option)))
 }
 
 /// Returns whether the initial value `value` could affect linearizability on the key of `suspect`.
@@ -357,24 +294,6 @@ fn failed_timeout_hint(history: &History, suspect: Operation<'_>) -> Option<Stri
         update.f(),
         update.return_place()?
     ))
-}
-
-/// Returns a hint if `suspect` read `nil`, which some clients record for an unknown result.
-fn nil_hint(model: Option<&Model>, suspect: Operation<'_>) -> Option<String> {
-    let advice = match model {
-        _ if count_nil_reads(suspect) == 0 => return None,
-        Some(
-            model @ (Model::Register { nil, .. }
-            | Model::CasRegister { nil, .. }
-            | Model::MultiRegister { nil, .. }),
-        ) => {
-            // With other options, the user has chosen the meaning of `nil`.
-            let has_defaults = *nil == NilRead::Absent && model.to_string() == model.name();
-            has_defaults.then(|| format!("use --model '{}(nil=unknown)'", model.name()))?
-        }
-        _ => "record such an operation as `info`".to_owned(),
-    };
-    Some(format!("if nil means that the result is unknown, {advice}"))
 }
 
 /// Returns a hint if `suspect` may have observed data from before the test, for a `model` that has
@@ -425,54 +344,6 @@ fn initial_state_hint(model: &str, history: &History, suspect: Operation<'_>) ->
             "if the store held data before the test, begin the history with `{f}` operations that \
              create that initial state"
         )
-    })
-}
-
-/// Suggests adding to the `known` initial values of registers those that `transaction` observed and
-/// that no write explains.
-fn initial_values_hint(
-    history: &History,
-    transaction: Operation<'_>,
-    known: &[(Value, Value)],
-    nil: NilRead,
-) -> Option<String> {
-    let result = transaction.output();
-    let mut registers = FxHashSet::default();
-    let mut initial = known.to_vec();
-    for (f, register, value) in steps(&result) {
-        let observes_state = registers.insert(register) && (is_read(f) || f == "expect");
-        if !observes_state || value.is_nil() {
-            continue;
-        }
-        let pair = (register.clone(), value.clone());
-        let others = possible_sources(history, transaction);
-        if known.contains(&pair) || writes_to(register, others).any(|written| written == *value) {
-            continue;
-        }
-        let is_overwritten = writes_to(register, earlier(history, transaction)).next().is_some();
-        if is_overwritten || known.iter().any(|(named, _)| named == register) {
-            return None;
-        }
-        initial.push(pair);
-    }
-    if initial.len() == known.len() {
-        return None;
-    }
-    let remedy = suggest_model(history, Model::MultiRegister { initial, nil })
-        .unwrap_or_else(|| "begin the history with a write of them".to_owned());
-    Some(format!("if the values read are the initial values, {remedy}"))
-}
-
-/// Returns the values that `transactions` write to `register`.
-fn writes_to<'h>(
-    register: &Value,
-    transactions: impl Iterator<Item = Operation<'h>>,
-) -> impl Iterator<Item = Value> {
-    transactions.flat_map(move |transaction| {
-        steps(&transaction.input())
-            .filter(|(f, target, _)| matches!(*f, "write" | "w") && *target == register)
-            .map(|(_, _, value)| value.clone())
-            .collect::<Vec<_>>()
     })
 }
 

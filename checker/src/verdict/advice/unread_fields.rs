@@ -9,6 +9,7 @@ use crate::history::operation::History;
 use crate::history::records::flat_record::SIGNAL_FIELDS;
 use crate::history::records::outcome_words::Signal;
 use crate::history::records::vocabulary::{FIELD_SYNONYMS, is_named};
+use crate::verdict::doubts::unread_fields::varying;
 use crate::verdict::error::CONVERSION_ADVICE;
 use crate::verdict::guarantees::first_violated;
 use crate::verdict::report::Report;
@@ -41,7 +42,7 @@ pub(crate) fn hint(report: &Report, history: &History) -> Option<String> {
             )
         })
     };
-    let fields = Vec::from_iter(history.unused.varying().filter_map(describe));
+    let fields = Vec::from_iter(varying(history).filter_map(describe));
     (!fields.is_empty())
         .then(|| format!("these operations have fields that were not read: {}; if one holds a result or an outcome, {CONVERSION_ADVICE}", fields.join("; ")))
 }

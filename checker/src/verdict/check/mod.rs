@@ -6,6 +6,7 @@ pub mod etcd_report;
 pub mod isolation;
 #[cfg(feature = "program")]
 mod program;
+mod requests;
 pub mod self_checked;
 pub(crate) mod visibility;
 
@@ -17,28 +18,33 @@ use std::time::{Duration, Instant};
 use self::client_order::rows::{confirm, keeps_ties, mark_undecided};
 use super::advice::{caveats, hints, unread_fields};
 use super::counterexample::{Counterexample, OperationLine};
+use super::doubts;
 use super::error::{CheckError, EvaluationError};
 use super::finding::{Findings, VerdictKind};
 use super::guarantees::assumptions::name_assumptions;
-use super::guarantees::{GuaranteeCheck, Guarantees, LINEARIZABLE, Row, Status, collection_rows};
+use super::guarantees::{
+    GuaranteeCheck, Guarantees, LINEARIZABLE, Row, Status, collection_rows, first_violated,
+    undecided,
+};
 use super::input::subject::{Subject, Transactions};
-use super::input::{detect, overruled, results};
+use super::input::{detect, results};
 use super::outcomes::Outcomes;
 use super::report::Report;
 use super::spec::{Extra, Spec};
+use crate::collections::Collection;
 use crate::common::stopwatch::Stopwatch;
 use crate::consistency::guarantee::Guarantee;
 use crate::consistency::{check, options};
 use crate::engines::witness;
 use crate::history::event::{Event, EventType, Process};
-use crate::history::formats::detect::Format;
 use crate::history::operation::History;
 use crate::history::read::Loaded;
 use crate::linearizability::meanings::with_each_meaning;
 use crate::linearizability::verdict::{Examined, Verdict};
 use crate::linearizability::{self, Checked, WholeOrder};
 use crate::model::budget::{Budget, Resource};
-use crate::model::built_in::Model;
+use crate::model::built_in::{Model, NilRead, UpdateResults};
+use crate::model::objects::kv::results::empty_deletes;
 use crate::transactions::input::fast_parser::Scanned;
 use crate::transactions::input::history;
 use crate::transactions::input::read::{operations_sharing_keys, read_compact_text};
@@ -120,7 +126,7 @@ impl Spec {
             report.record_durations(read, began);
             return Ok(report);
         }
-        if let Some(why) = self.why_not_shardable(&history, format) {
+        if let Some(why) = self.why_not_shardable(&history) {
             return Err(CheckError::NotShardable { file, why });
         }
         #[cfg(feature = "program")]
@@ -129,7 +135,7 @@ impl Spec {
                 Ok(report) => report,
                 Err(error) => return Err(CheckError::of(file, error)),
             };
-            overruled::confirm_violation(self, &mut report, &mut history, &|rest| {
+            doubts::settle(self, &mut report, &mut history, &|rest| {
                 self.check_by_program(program, rest)
             });
             report.attach_history(file, Loaded { history, format, warnings });
@@ -139,17 +145,13 @@ impl Spec {
         if let Err(error) = results::take_written_values(&mut history) {
             return Err(CheckError::of(file, error.into()));
         }
-        if self.ignores_results() {
-            results::forget_results_of_deletes(&mut history);
-            history.result_meanings = Some(Vec::new());
-        }
         let visibility = self.visibility().filter(|_| !self.has_requested_levels());
         let subject = match scanned {
             Some(scanned) => {
                 let detected = || Subject::Transactions(Transactions::new(scanned.appends()));
-                Some(self.configured_subject(&history, format).unwrap_or_else(detected))
+                Some(self.configured_subject(&history).unwrap_or_else(detected))
             }
-            None => self.subject(&history, format).filter(|_| visibility.is_none()),
+            None => self.subject(&history).filter(|_| visibility.is_none()),
         };
         match subject {
             Some(subject @ (Subject::Collection(_) | Subject::Transactions(_)))
@@ -169,7 +171,9 @@ impl Spec {
         }
         let budget = self.new_budget();
         let check = |subject: Option<&Subject>, history: &History| {
-            self.run_checks(subject, (history, scanned), Some(began), &budget)
+            self.check_whole_sessions(subject, history, |history| {
+                self.run_checks(subject, (history, scanned), Some(began), &budget)
+            })
         };
         let checked = check(subject.as_ref(), &history).or_else(|error| {
             results::violation_despite(error, &mut history, |it| check(subject.as_ref(), it))
@@ -184,7 +188,7 @@ impl Spec {
         };
         // A lock that returns tokens fits two models. Unless the user chose one, check both.
         let is_lock = subject == Some(Subject::Object(Model::FencingToken))
-            && self.configured_subject(&history, format).is_none()
+            && self.configured_subject(&history).is_none()
             && history.functions().any(|f| f == "release");
         if is_lock
             && report.verdict() != VerdictKind::Violation
@@ -207,12 +211,8 @@ impl Spec {
                 bound.key.as_ref().map_or("this history".to_owned(), |key| format!("key {key}"));
             return Err(CheckError::Engine { file, engine, what, model: report.model });
         }
-        if !format.is_jepsen_style() || history.reading.is_foreign {
-            let subject = report.subject.clone();
-            overruled::confirm_violation(self, &mut report, &mut history, &|rest| {
-                check(subject.as_ref(), rest)
-            });
-        }
+        let checked_as = report.subject.clone();
+        doubts::settle(self, &mut report, &mut history, &|other| check(checked_as.as_ref(), other));
         // Look for hints that the model is misconfigured, which takes further searches. `check_as`
         // skips this, because a test run knows its workload's model.
         let hint = hints::hint(self, &report, &history, &budget.extended());
@@ -235,6 +235,34 @@ impl Spec {
         report.attach_history(file, Loaded { history, format, warnings });
         report.record_durations(read, began);
         Ok(report)
+    }
+
+    /// Calls `check`, and calls it again if a client continued after an indeterminate operation,
+    /// with that client's other operations as one session. Returns the worse report.
+    fn check_whole_sessions(
+        &self,
+        subject: Option<&Subject>,
+        history: &History,
+        check: impl Fn(&History) -> Result<Report, EvaluationError>,
+    ) -> Result<Report, EvaluationError> {
+        let report = check(history)?;
+        let needs_sessions = match subject {
+            Some(Subject::Object(_)) => !self.required().others.is_empty(),
+            Some(Subject::Transactions(_)) => {
+                self.required_levels() != [Level::STRICT_SERIALIZABLE]
+            }
+            Some(Subject::Collection(collection)) => {
+                *collection == Collection::Monotonic { session: true }
+            }
+            None => false,
+        };
+        let is_open = needs_sessions && first_violated(&report.guarantees).is_none();
+        let Some(rejoined) = is_open.then(|| history.with_rejoined_clients()).flatten() else {
+            return Ok(report);
+        };
+        let again = check(&rejoined)?;
+        let is_worse = first_violated(&again.guarantees).or(undecided(&again.guarantees)).is_some();
+        Ok(if is_worse || report.findings().is_untested() { again } else { report })
     }
 
     /// Checks `text` in the compact format, which has no events and so no general [`History`].
@@ -263,12 +291,12 @@ impl Spec {
 
     /// Returns the reason why the requested shard of the keys cannot be checked on its own, if
     /// there is one.
-    fn why_not_shardable(&self, history: &History, format: Format) -> Option<String> {
+    fn why_not_shardable(&self, history: &History) -> Option<String> {
         self.read.share.filter(|_| !self.has_model_program())?;
         if let Some(guarantee) = self.required().others.iter().find(|it| !it.is_local()) {
             return Some(format!("{guarantee} needs the whole history"));
         }
-        Some(match self.configured_subject(history, format) {
+        Some(match self.configured_subject(history) {
             _ if self.visibility().is_some() => "this model needs the whole history".to_owned(),
             _ if self.has_requested_levels() => "transactions span several keys".to_owned(),
             None => "the model cannot be detected from one shard; use --model".to_owned(),
@@ -292,7 +320,14 @@ impl Spec {
         clock: Option<Instant>,
         budget: &Budget,
     ) -> Result<Report, EvaluationError> {
-        let history = &*results::with_refusals_as_failures(history);
+        let mut history = results::with_refusals_as_failures(history);
+        if let Some(Subject::Object(Model::Kv { results: UpdateResults::Stated(meanings) })) =
+            subject
+            && meanings.is_empty()
+        {
+            empty_deletes(&history).into_iter().for_each(|id| history.to_mut().forget_result(id));
+        }
+        let history = &*history;
         let mut report = Report::new(subject.cloned(), history.len());
         report.memory.history = history.bytes();
         match subject {
@@ -344,6 +379,13 @@ impl Spec {
                 }
                 None => self.add_object_results(&mut report, history, None, clock, budget)?,
             },
+        }
+        match subject {
+            _ if history.is_empty() => {}
+            Some(Subject::Object(_)) | None => {
+                self.mark_uncheckable_requests(&mut report.guarantees);
+            }
+            Some(subject) => self.add_unchecked_requests(subject, &mut report.guarantees),
         }
         report.add_outcomes_and_findings(
             Outcomes::of(history),
@@ -406,7 +448,7 @@ impl Spec {
         let required = self.required();
         let searched = model.filter(|_| required.linearizable || self.extra != Extra::Nothing);
         let mut verdict = None;
-        let mut doubtful = None;
+        let mut misfit = None;
         if let Some(model) = searched {
             let check = |history: &History| {
                 let memory = report.memory;
@@ -419,9 +461,12 @@ impl Spec {
             };
             let interpreted =
                 with_each_meaning(history, model, check, |(_, verdict)| verdict.as_ref())?;
-            doubtful = interpreted.doubtful;
-            if doubtful.is_none() {
-                (*report, verdict) = interpreted.checked;
+            match interpreted.misfit {
+                Some((violation, _)) => {
+                    misfit = Some(caveats::misfit_results(&violation, history));
+                    *report = violation;
+                }
+                None => (*report, verdict) = interpreted.checked,
             }
         }
         let options = &Spec::consistency(model, required.clocks);
@@ -441,7 +486,7 @@ impl Spec {
         confirm(&mut rows, (history, budget), &is_exact, &recheck);
         match verdict {
             Some(Verdict::Valid(witness)) => {
-                if report.result_meanings.is_empty()
+                if report.result_meanings.iter().all(Option::is_none)
                     && searched.is_some_and(|model| !model.is_tested_by(history))
                 {
                     rows[0].tested = Some(0);
@@ -451,8 +496,8 @@ impl Spec {
             Some(Verdict::Unknown(bound)) => report.bound = Some(bound),
             None if searched.is_some() => {
                 rows.insert(0, Row::new(LINEARIZABLE, required.linearizable, Status::Unknown));
-                match doubtful {
-                    Some(f) => rows[0].why = Some(caveats::doubtful_results(&f)),
+                match misfit {
+                    Some(why) => rows[0].why = Some(why),
                     None => mark_undecided(&mut rows[0], history),
                 }
             }
@@ -518,7 +563,7 @@ impl Spec {
                 }
                 report.milliseconds.certify = stopwatch.total().map(milliseconds);
                 if let Some(accepted) = accepted {
-                    client_order::record_verification(report, history, witness, accepted);
+                    client_order::record_verification(report, history, accepted);
                 }
             }
             Verdict::Unknown(_) => {}
@@ -538,7 +583,14 @@ fn verify_sequential_row(
     let name = Guarantee::Sequential.as_str();
     let row = rows.iter_mut().find(|row| row.guarantee == name && row.verdict == Status::Held)?;
     let order = check::sequential_order(history, options, budget)?;
-    let accepted = verify_sequential(history, model, &order).ok()?;
+    // The model accepts `nil` for a named initial value only in real time, which does not apply here.
+    let mut replayed = model.clone();
+    if let Model::Register { initial, nil } | Model::CasRegister { initial, nil } = &mut replayed
+        && !initial.is_nil()
+    {
+        *nil = NilRead::Unknown;
+    }
+    let accepted = verify_sequential(history, &replayed, &order).ok()?;
     if accepted.is_none() {
         let why = format!("the order that was found does not explain every result as {model}");
         *row = Row { why: Some(why), ..Row::new(name, row.given, Status::Unknown) };

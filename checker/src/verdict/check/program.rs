@@ -51,8 +51,10 @@ impl Spec {
                     let repair =
                         Repair { history, witness: &witness, budget, max_dead_ends: MAX_DEAD_ENDS };
                     match check.visit(repair) {
-                        Repaired::Exact(repaired) => witness = repaired,
-                        Repaired::Reversed(_) => is_exact = false,
+                        Repaired::Exact(repaired) if repaired.keeps_client_order(history) => {
+                            witness = repaired;
+                        }
+                        _ => is_exact = false,
                     }
                 }
                 certified = Some(check.certify(&witness));
@@ -78,11 +80,8 @@ impl Spec {
             confirm(&mut report.guarantees, (history, budget), &|_| false, &recheck);
             (report.witness, certified) = (None, None);
         }
-        if let Some(accepted) = certified.transpose()?
-            && let Some(witness) = report.witness.take()
-        {
-            record_verification(&mut report, history, &witness, accepted);
-            report.witness = Some(witness);
+        if let Some(accepted) = certified.transpose()? {
+            record_verification(&mut report, history, accepted);
         }
         report.add_outcomes_and_findings(
             Outcomes::of(history),

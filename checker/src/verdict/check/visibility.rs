@@ -1,9 +1,7 @@
 //! Checkers for elle-cli's models `comments` and `sequential`. Both require that a read which sees
 //! a write also sees the writes that preceded that write.
 //!
-//! Both come from Jepsen's tests of CockroachDB. They are not variants of
-//! [`Collection`](crate::collections::Collection), because adding a variant to that public enum
-//! would be a breaking change.
+//! Both come from Jepsen's tests of CockroachDB.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
@@ -35,6 +33,28 @@ impl Visibility {
         match self {
             Visibility::Comments => "comments",
             Visibility::Sequential => "sequential",
+        }
+    }
+
+    /// Returns the workload whose writes and reads have the form of those in `history`.
+    pub(crate) fn suggest(history: &History) -> Option<Self> {
+        let is_list = |value| history.values().items(value).is_some();
+        let has_form = |operation: Operation<'_>| match operation.f() {
+            "write" => !is_list(operation.input_id()),
+            f => f == "read",
+        };
+        let read = successful_reads(history).find(|read| is_list(read.output_id()))?;
+        history.operations().all(has_form).then(|| match read.output().as_list() {
+            Some([_, Value::List(_)]) => Visibility::Sequential,
+            _ => Visibility::Comments,
+        })
+    }
+
+    /// Says what the reads of the workload return.
+    pub(crate) fn summary(self) -> &'static str {
+        match self {
+            Visibility::Comments => "if a read lists the IDs that were written",
+            Visibility::Sequential => "if a read lists the subkeys of a key",
         }
     }
 

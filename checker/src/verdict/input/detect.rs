@@ -6,29 +6,19 @@ use std::str::FromStr;
 
 use super::subject::{ParseSubjectError, Subject, Transactions};
 use crate::collections::Collection;
-use crate::history::formats::detect::Format;
 use crate::history::operation::History;
-use crate::model::built_in::{Model, NilRead};
-use crate::model::objects::kv::results::possible_meanings;
+use crate::model::built_in::Model;
+use crate::model::objects::kv::results::has_meaningful_results;
 use crate::verdict::advice::unknown_functions;
 use crate::verdict::check::visibility::Visibility;
 
-/// The model for a key-value store whose clients retry updates, or whose updates return something
-/// that only looks like a value.
-pub(crate) const UNCHECKED_RESULTS: &str = "kv(results=unchecked)";
-/// Another name for [`UNCHECKED_RESULTS`].
-pub(crate) const RETRIED_DELETES: &str = "kv(deletes=retried)";
-
 /// A model as given by the user, such as `cas-register(0)`, `bank` or `list-append`. The names that
-/// elle-cli uses are accepted too. The meaning of a read of `nil` depends on the file format,
-/// unless an option such as `nil=absent` specifies it.
+/// elle-cli uses are accepted too.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ModelChoice {
     kind: ModelKind,
-    /// Whether the user specified the meaning of a read of `nil`, as in `register(nil=absent)`.
-    specifies_nil: bool,
-    /// Whether the results of updates prove nothing, whatever their form.
-    pub(crate) ignores_results: bool,
+    /// Whether the user confirmed that objects start without a value, as in `register(nil)`.
+    starts_empty: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,25 +34,22 @@ impl FromStr for ModelChoice {
         // Older versions of elle-cli prefix the model with the name of its checker.
         let prefixes = ["knossos-", "jepsen-", "elle-"];
         let name = prefixes.iter().find_map(|prefix| text.strip_prefix(prefix)).unwrap_or(text);
-        let ignores_results =
-            [UNCHECKED_RESULTS, RETRIED_DELETES].contains(&&*name.replace(' ', ""));
         let kind = match Visibility::named(name) {
-            None if ignores_results => ModelKind::Subject(Subject::Object(Model::Kv)),
             Some(visibility) => ModelKind::Visibility(visibility),
             None => ModelKind::Subject(name.parse()?),
         };
-        Ok(ModelChoice { kind, specifies_nil: text.contains("nil="), ignores_results })
+        let mut options = name.split(['(', ',', ')']).skip(1);
+        Ok(ModelChoice {
+            kind,
+            starts_empty: options.any(|it| matches!(it.trim(), "nil" | "null")),
+        })
     }
 }
 
 impl From<Subject> for ModelChoice {
-    /// Uses the model `subject` as it is, without adapting it to the file format's conventions.
+    /// Uses the model `subject` with its initial value, even if that is `nil`.
     fn from(subject: Subject) -> Self {
-        ModelChoice {
-            kind: ModelKind::Subject(subject),
-            specifies_nil: true,
-            ignores_results: false,
-        }
+        ModelChoice { kind: ModelKind::Subject(subject), starts_empty: true }
     }
 }
 
@@ -88,17 +75,25 @@ impl ModelChoice {
         matches!(self.subject(), Some(Subject::Transactions(_)))
     }
 
-    /// Returns the model to check against, adapted to the history's operations and to the
-    /// conventions of its file format.
-    pub(crate) fn resolve(&self, history: &History, format: Format) -> Option<Subject> {
+    /// Returns whether the user said with which value the objects start.
+    pub(crate) fn names_initial_value(&self) -> bool {
+        self.starts_empty
+            || match self.subject() {
+                Some(Subject::Object(
+                    Model::Register { initial, .. } | Model::CasRegister { initial, .. },
+                )) => !initial.is_nil(),
+                Some(Subject::Object(Model::MultiRegister { initial, .. })) => !initial.is_empty(),
+                _ => false,
+            }
+    }
+
+    /// Returns the model to check against, adapted to the history's operations.
+    pub(crate) fn resolve(&self, history: &History) -> Option<Subject> {
         Some(match self.subject()? {
             // If the history reads the whole set, `set` means elle-cli's model of that name, which
             // is `set-full` here.
             Subject::Object(Model::Set) if history.functions().any(|f| f == "read") => {
                 Subject::Collection(Collection::SetFull { linearizable: false })
-            }
-            Subject::Object(model) if !self.specifies_nil => {
-                Subject::Object(with_nil_convention(model.clone(), format))
             }
             subject => subject.clone(),
         })
@@ -106,22 +101,16 @@ impl ModelChoice {
 }
 
 /// Detects the model to check against from the history's operations.
-pub(crate) fn suggest(history: &History, format: Format) -> Option<Subject> {
+pub fn suggest(history: &History) -> Option<Subject> {
     let transactions = Transactions::recognise(history).map(Subject::Transactions);
     let collection = || Collection::suggest(history).map(Subject::Collection);
-    let object = || Some(Subject::Object(with_nil_convention(Model::suggest(history)?, format)));
+    let object = || Model::suggest(history).map(Subject::Object);
     // Updates that return values test a store even without reads.
     let updated = || {
-        let is_kv =
-            Model::candidates(history).contains(&"kv") && !possible_meanings(history).is_empty();
-        is_kv.then_some(Subject::Object(Model::Kv))
+        let is_kv = Model::candidates(history).contains(&"kv") && has_meaningful_results(history);
+        is_kv.then_some(Subject::Object(Model::KV))
     };
     transactions.or_else(collection).or_else(object).or_else(updated)
-}
-
-/// Detects the model of the operations that a run has recorded.
-pub fn model_of(history: &History) -> Option<Subject> {
-    suggest(history, Format::Jsonl)
 }
 
 /// Explains why no model was detected, and lists the candidates. Returns `None` if no operation
@@ -133,26 +122,12 @@ pub(crate) fn why_undetected(history: &History) -> Option<String> {
     }
     let mut objects = models.iter().filter_map(|name| name.parse::<Model>().ok());
     objects.any(|model| model.is_tested_by(history)).then(|| {
-        let models = models.join(", ");
+        // The reads of these workloads return lists that no write has, so they are no registers.
+        let models = Visibility::suggest(history).map_or(models.join(", "), |it| {
+            format!("{} ({}), {}", it.name(), it.summary(), models.join(", "))
+        });
         format!("cannot detect the model from the operations; use --model with one of {models}")
     })
-}
-
-/// Returns `true` if a register read of `nil` carries no information in this format, as in Jepsen's
-/// and Knossos's histories. In all other formats it means that there was no value.
-pub fn ignores_nil_reads(format: Format) -> bool {
-    matches!(format, Format::Edn | Format::Json | Format::JepsenLog)
-}
-
-fn with_nil_convention(mut model: Model, format: Format) -> Model {
-    if ignores_nil_reads(format)
-        && let Model::Register { nil, .. }
-        | Model::CasRegister { nil, .. }
-        | Model::MultiRegister { nil, .. } = &mut model
-    {
-        *nil = NilRead::Unknown;
-    }
-    model
 }
 
 #[cfg(test)]

@@ -40,6 +40,11 @@ pub(crate) fn load(
     if let Some(why) = reading.path_errors.iter().flatten().next() {
         return Err(not_mergeable(&name, why));
     }
+    if reading.zones.are_mixed() {
+        let why = "the dates of some files have a time zone, and those of others have none; give \
+                   every date its zone, such as Z or +01:00";
+        return Err(not_mergeable(&name, why));
+    }
     for (part, file) in all_parts.into_iter().zip(&all_names) {
         if part.format == Format::EtcdWatch {
             watches.push((file.clone(), part.events));

@@ -2,7 +2,5 @@
 
 pub mod detect;
 pub(crate) mod merge;
-mod null_fields;
-pub(crate) mod overruled;
 pub(crate) mod results;
 pub mod subject;

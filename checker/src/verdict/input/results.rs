@@ -11,7 +11,7 @@ use std::error::Error as _;
 
 use rustc_hash::FxHashSet;
 
-use crate::history::operation::{History, OpId, Operation, Outcome};
+use crate::history::operation::{History, Operation, Outcome};
 use crate::history::value::Value;
 use crate::history::value::intern::ValueId;
 use crate::model::ModelError;
@@ -61,24 +61,18 @@ pub(crate) fn with_refusals_as_failures(history: &History) -> Cow<'_, History> {
     changed
 }
 
-/// Removes the results of deletes, which a retry can change.
-pub(crate) fn forget_results_of_deletes(history: &mut History) {
-    let deletes = history.operations().filter(|operation| operation.f() == "delete");
-    let ids: Vec<OpId> = deletes.map(Operation::id).collect();
-    ids.iter().for_each(|id| history.forget_result(*id));
-}
-
 /// If no write has an argument, takes each write's value from its completion, as Knossos does.
 ///
 /// # Errors
 /// If the value of a write that may have taken effect is then unknown, because that could explain any read.
 pub(crate) fn take_written_values(history: &mut History) -> Result<(), ModelError> {
-    let writes = || history.operations().filter(|it| it.f() == "write");
+    let is_write = |f: &str| matches!(f, "write" | "w" | "put");
+    let writes = || history.operations().filter(|it| is_write(it.f()));
     let has_value = |it: &Operation<'_>| {
         let value = it.completion_value();
         !is_acknowledgement(&value) && !matches!(value, Value::Bool(_) | Value::Map(_))
     };
-    if !history.functions().any(|f| f == "write")
+    if !history.functions().any(is_write)
         || writes().any(|it| it.input_id() != ValueId::NIL)
         || !writes().any(|it| it.outcome() == Outcome::Ok && has_value(&it))
     {
@@ -90,7 +84,7 @@ pub(crate) fn take_written_values(history: &mut History) -> Result<(), ModelErro
         FxHashSet::from_iter(writes().filter(|it| it.outcome() == Outcome::Ok).map(|it| kind(&it)));
     let is_unknown = |it: &Operation<'_>| !has_value(it) || !kinds.contains(&kind(it));
     if let Some(write) = writes().find(|it| it.outcome() != Outcome::Fail && is_unknown(it)) {
-        let (place, f, found) = (write.call_place(), "write".to_owned(), Value::Nil);
+        let (place, f, found) = (write.call_place(), write.f().to_owned(), Value::Nil);
         let expected = "the written value even if its outcome is unknown";
         return Err(ModelError::MalformedValue { place, f, expected, found });
     }

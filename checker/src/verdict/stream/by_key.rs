@@ -71,7 +71,7 @@ impl ByKey {
         use Model::{CasRegister, Counter, GrowOnlySet, Kv, Register};
         let is_local =
             |it: &Guarantee| it.is_local() || Guarantee::outside_hierarchy().contains(it);
-        matches!(model, Register { .. } | CasRegister { .. } | Kv | GrowOnlySet | Counter)
+        matches!(model, Register { .. } | CasRegister { .. } | Kv { .. } | GrowOnlySet | Counter)
             && guarantees.others.iter().all(is_local)
             && (guarantees.linearizable || !guarantees.others.is_empty())
     }
@@ -88,8 +88,8 @@ impl ByKey {
         directory: &Path,
     ) -> Result<Self, EvaluationError> {
         Ok(ByKey {
-            subject: Subject::Object(model),
-            spec: Spec::new().guarantees(guarantees).limits(limits),
+            subject: Subject::Object(model.clone()),
+            spec: Spec::new().system(Subject::Object(model), guarantees).limits(limits),
             keys: IndexMap::new(),
             file: EventsByKeyFile::new(directory)?,
             pending_key: BTreeMap::new(),

@@ -138,7 +138,7 @@ impl Spec {
     /// Returns the model, if the history may be read line by line and checked key by key.
     fn per_key_model(&self) -> Option<Model> {
         let registers = Model::CasRegister { initial: Value::Nil, nil: NilRead::Absent };
-        let subject = self.configured_subject(&History::default(), Format::Jsonl);
+        let subject = self.configured_subject(&History::default());
         let Subject::Object(model) = subject.unwrap_or(Subject::Object(registers)) else {
             return None;
         };
@@ -149,6 +149,7 @@ impl Spec {
         let is_known = self.system.is_some() || self.model.is_some() || required.others.is_empty();
         let is_suitable = is_standard_jsonl
             && is_known
+            && !self.states_results()
             && !self.has_model_program()
             && !self.has_requested_levels()
             && self.visibility().is_none()
@@ -216,14 +217,15 @@ impl PerKeyCheck {
 
     /// Returns whether `event` completes an update with a result whose meaning depends on all keys.
     fn is_update_with_result(&mut self, event: &Event) -> bool {
-        if self.model != Model::Kv || !is_update(&event.f) {
+        if !is_update(&event.f) {
             return false;
         } else if event.kind == EventType::Invoke {
             self.arguments.insert(event.process.clone(), event.value.clone());
             return false;
         }
         let is_echo = self.arguments.remove(&event.process).as_ref() == Some(&event.value);
-        event.kind == EventType::Ok && !is_echo && !is_acknowledgement(&event.value)
+        let is_flag = matches!(event.value, Value::Bool(_));
+        event.kind == EventType::Ok && !is_echo && (is_flag || !is_acknowledgement(&event.value))
     }
 
     fn violation(&self) -> Option<Finding> {
@@ -244,7 +246,8 @@ impl PerKeyCheck {
             growing.finish_with_acceptance().ok().filter(|_| operations > 0)?;
         match result {
             StreamResult::Rows(_) if ties.has_competing_ties => None,
-            StreamResult::Rows(rows) => {
+            StreamResult::Rows(mut rows) => {
+                source.spec.mark_uncheckable_requests(&mut rows);
                 let subject = Subject::Object(model);
                 let mut report =
                     Report::of_rows(subject, operations as usize, rows, outcomes, recorded);

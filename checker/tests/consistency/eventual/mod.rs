@@ -137,7 +137,7 @@ impl Case {
         };
         let model = name.map(|name| name.parse::<ModelChoice>().expect("a known model"));
         let guarantees = Guarantees::only(claimed.iter().copied(), consistency::Clocks::PERFECT);
-        Spec::new().model(model).guarantees(guarantees)
+        Spec::new().model(model).guarantees(guarantees).clocks(consistency::Clocks::PERFECT)
     }
 
     fn check_with(&self, spec: &Spec) -> Vec<Row> {
@@ -375,7 +375,7 @@ fn assert_unstated_clocks_are_not_assumed(case: &Case, tally: &mut Tally) {
     if oracle::register(&case.history, &[], Clocks::PERFECT) != Some(true) {
         return;
     }
-    let rows = case.check_with(&case.spec(&DURABILITY).unstated_clocks());
+    let rows = case.check_with(&case.spec(&DURABILITY).clocks(None));
     for guarantee in DURABILITY {
         let holds = |clocks: Clocks| oracle::register(&case.history, &[guarantee], clocks);
         let expected = match (holds(Clocks::PERFECT), holds(Clocks::Hybrid)) {

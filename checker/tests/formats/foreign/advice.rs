@@ -115,24 +115,14 @@ fn an_info_event_without_an_invocation_is_skipped_only_if_it_cannot_be_an_operat
 }
 
 #[test]
-fn an_unread_field_is_named_with_any_verdict_if_it_varies() {
-    let stale = table_with("shard", "left", "right");
-    for (text, verdict) in [(stale.replace("read,1", "read,2"), Valid), (stale, Violation)] {
-        let report = check(&text, "");
-        assert_eq!(report.verdict(), verdict);
-        assert_eq!(report.warnings, ["the field `shard` varies, but was not read"]);
-        let is_shown = report.hint.is_some_and(|hint| hint.contains("right on line 3"));
-        assert_eq!(is_shown, verdict == Violation);
-        assert_eq!(check(&text.replace("right", "left"), "").warnings, [""; 0]);
-    }
-    let event = |kind: &str, extra: &str| {
-        format!("{{\"process\":0,\"type\":\"{kind}\",\"f\":\"push\",\"value\":1,{extra}}}\n")
-    };
-    let events = |field: &str| {
-        event("invoke", &format!("\"{field}\":1")) + &event("ok", &format!("\"{field}\":2"))
-    };
-    assert!(messages(&events("attempt")).contains("`attempt` varies"));
-    assert!(!messages(&events("op-index")).contains("op-index"));
+fn an_unread_field_is_shown_with_a_violation_if_it_varies() {
+    let stale = table_with("server", "left", "right");
+    let valid = check(&stale.replace("read,1", "read,2"), "");
+    assert_eq!((valid.verdict(), valid.warnings.len(), valid.hint), (Valid, 0, None));
+    let report = check(&stale, "");
+    assert_eq!(report.verdict(), Violation);
+    assert!(report.hint.is_some_and(|hint| hint.contains("right on line 3")));
+    assert_eq!(check(&stale.replace("right", "left"), "").hint, None);
 }
 
 #[test]

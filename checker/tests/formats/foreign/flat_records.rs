@@ -239,7 +239,8 @@ fn the_comparison_of_a_failed_compare_and_set_is_named_as_unchecked() {
 
 #[test]
 fn a_delete_that_found_nothing_is_checked_unless_deletes_are_retried() {
-    let retried = Spec::new().model(Some("kv(deletes=retried)".parse().unwrap()));
+    let retried = Spec::new().model(Some("kv(results=unchecked)".parse().unwrap()));
+    let flagged = Spec::new().model(Some("kv(results=found)".parse().unwrap()));
     for mut delete in [json!({"found": false}), json!({"output": false}), json!({"status": 404})] {
         delete["f"] = "delete".into();
         let put = json!({"f": "put", "value": "a"});
@@ -247,8 +248,9 @@ fn a_delete_that_found_nothing_is_checked_unless_deletes_are_retried() {
         let present = json!({"f": "get", "output": "a"});
         let lost = lines(&records(&[put.clone(), present.clone(), delete.clone(), absent]));
         let report = check(&lost, "");
-        assert_eq!(report.verdict(), Violation, "{lost}");
-        assert!(says(&report, "found nothing to delete") && says(&report, "kv(deletes=retried)"));
+        assert_eq!(report.verdict(), Unknown, "{lost}");
+        assert!(says(&report, "found nothing to delete") && says(&report, "kv(results=found)"));
+        assert_eq!(try_check(&flagged, &lost, "").unwrap().verdict(), Violation, "{lost}");
         assert_eq!(try_check(&retried, &lost, "").unwrap().verdict(), Valid, "{lost}");
 
         let weaker = Spec::new().guarantees(Some("regular".parse().unwrap()));
@@ -278,8 +280,8 @@ fn a_cas_may_take_the_empty_string_for_an_absent_key_or_refuse_it() {
 }
 
 #[test]
-fn a_result_of_a_delete_that_is_not_checked_is_named() {
-    for (found, words) in [(false, "no delete sets it"), (true, "returned true found a value")] {
+fn the_reading_says_whether_the_flag_of_a_delete_is_checked() {
+    for (found, words) in [(false, "no delete sets it"), (true, "checked as the found flag")] {
         let text = lines(&records(&[
             json!({"f": "put", "value": "a", "found": false}),
             json!({"f": "get", "output": "a", "found": true}),
@@ -292,7 +294,7 @@ fn a_result_of_a_delete_that_is_not_checked_is_named() {
 
 #[test]
 fn a_delete_whose_completion_repeats_its_argument_has_no_result() {
-    for (argument, verdict) in [(json!(false), Valid), (json!(null), Violation)] {
+    for (argument, verdict) in [(json!(false), Valid), (json!(null), Unknown)] {
         let event = |kind, f, value: &Json| json!({"process": 0, "type": kind, "f": f, "key": "x", "value": value});
         let events = [
             event("invoke", "put", &json!(1)),

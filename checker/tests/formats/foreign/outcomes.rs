@@ -278,7 +278,7 @@ fn an_outcome_field_may_first_appear_late_in_a_file() {
     std::fs::write(file.path(), &text).unwrap();
     assert_eq!(Spec::new().check_file(file.path()).unwrap().verdict(), Valid);
     // A stream cannot be read again.
-    assert!(check(&text, "").hint.unwrap().contains("--map is-unknown=timeout"));
+    assert!(check(&text, "").why().contains("--map is-unknown=timeout"));
 }
 
 #[test]

@@ -146,7 +146,7 @@ fn a_violation_does_not_rest_on_an_overruled_field() {
         ),
         (table("output", "0,acquire,,1,2,1 1,acquire,,3,4,0 0,release,,5,6,1"), "fail=0", "ok=0"),
         (
-            table("output", "0,get,,1,2,MISSING 1,put,a,3,4, 2,get,,5,6,a"),
+            table("output", "0,get,,1,2, 0,get,,3,4,MISSING 1,put,a,5,6, 2,get,,7,8,a"),
             "nil=MISSING",
             "ok=MISSING",
         ),

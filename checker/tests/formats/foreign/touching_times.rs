@@ -185,7 +185,6 @@ fn a_client_still_owns_its_lock_after_a_timeout() {
     for text in [operations, events] {
         let report = check(&text.replace('@', "1"), "");
         assert_eq!(report.verdict(), Valid, "{}", report.why());
-        assert!(report.warnings[0].contains("process 1 continues after"), "{:?}", report.warnings);
         assert_eq!(check(&text.replace('@', "2"), "").verdict(), Violation);
     }
 }

@@ -502,7 +502,7 @@ impl<'a> CommandWorkload<'a> {
             }
             Ok(events) => {
                 let history = History::from_events(&events).ok();
-                if let Some(model) = history.as_ref().and_then(detect::model_of) {
+                if let Some(model) = history.as_ref().and_then(detect::suggest) {
                     journal.recorder.merge_on_finish(events);
                     return Some(model.to_string());
                 }

@@ -1,6 +1,7 @@
 //! Recognises the files that must stay out of a run's directory, and finds the secrets that the user's
 //! programs may print.
 
+use rashomon_checker::internal::history::loading::decode::to_text_lossy;
 use std::ffi::OsStr;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -78,7 +79,7 @@ impl Inputs {
 }
 
 fn read_text(path: &Path) -> String {
-    String::from_utf8_lossy(&read_small(path).unwrap_or_default()).into_owned()
+    to_text_lossy(&read_small(path).unwrap_or_default())
 }
 
 /// Returns the secrets in the variables that `text` sets, as a shell and as Docker would read them.

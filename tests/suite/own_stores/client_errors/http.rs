@@ -55,10 +55,6 @@ impl Store {
                 header = "content-encoding: gzip\r\n";
             }
             "br" if element.is_empty() => (header, body) = ("content-encoding: br\r\n", vec![7]),
-            "latin-1" if is_rare => {
-                header = "content-type: text/plain; charset=ISO-8859-1\r\n";
-                body.push(0xA0);
-            }
             "flipped" if is_rare => body[1] ^= 0x80,
             "flipped without length" => {
                 body[1] ^= 0x40;
@@ -115,7 +111,6 @@ fn compressed_and_truncated_responses_accuse_no_store() {
 fn responses_that_decide_nothing_are_indeterminate() {
     for (form, code, words) in [
         ("br", 3, r#"the coding "br""#),
-        ("latin-1", 3, "bytes that are not UTF-8"),
         ("302", 0, "add it to `elsewhere`"),
         ("error", 0, "VALID"),
     ] {

@@ -25,7 +25,7 @@ use crate::history::formats::unused_fields::UnusedFields;
 use crate::history::loading::batch::{EventRow, InternedProcess};
 use crate::history::loading::event_builder::is_transaction;
 use crate::history::parsing::syntax::ParseError;
-use crate::history::parsing::time::{TimeUnit, has_fraction, is_unset, to_nanoseconds};
+use crate::history::parsing::time::{DateZones, TimeUnit, has_fraction, is_unset, to_nanoseconds};
 use crate::history::value::intern::ValueId;
 
 /// The fields that cause false violations if a converter has left them null by mistake.
@@ -388,7 +388,7 @@ impl<'m> RowCollector<'m> {
             return Ok(i128::from(*int) * self.unit.nanoseconds());
         }
         self.detect_unit(time)?;
-        to_nanoseconds(&time.to_value(), self.unit)
+        to_nanoseconds(&time.to_value(), self.unit, &mut self.reading.zones)
     }
 
     /// Changes the unit of all times to seconds, if none is given and `time` has a fraction.
@@ -398,7 +398,9 @@ impl<'m> RowCollector<'m> {
             return Ok(());
         }
         self.unit = TimeUnit::SECONDS;
-        let in_seconds = |time: i128| to_nanoseconds(&integer_value(time), TimeUnit::SECONDS);
+        let in_seconds = |time: i128| {
+            to_nanoseconds(&integer_value(time), TimeUnit::SECONDS, &mut DateZones::default())
+        };
         for operation in &mut self.operations {
             operation.call = in_seconds(operation.call)?;
             operation.ret = operation.ret.map(in_seconds).transpose()?;

@@ -5,7 +5,7 @@
 //! key may be empty in the other way.
 
 use super::RecordedOperation::{
-    self, Append, AppendGiving, AppendTo, Cas, CasMismatch, Get, Overwrite, Put,
+    self, Append, AppendGiving, AppendTo, Cas, CasMismatch, Extend, Get, Overwrite, Put,
 };
 use super::is_empty;
 use crate::common::sort;
@@ -18,7 +18,7 @@ use crate::model::Call;
 pub(super) fn excuse_comparisons(history: &History, calls: &mut [Call<RecordedOperation>]) {
     let compared = |call: &Call<RecordedOperation>| match call.operation {
         CasMismatch(expected) => Some(expected).filter(|value| is_empty(history, *value)),
-        Overwrite(_) => Some(ValueId::NIL),
+        Overwrite(_) | Extend(_) => Some(ValueId::NIL),
         _ => None,
     };
     let mut empty_values: Vec<ValueId> = calls.iter().filter_map(compared).collect();
@@ -31,6 +31,7 @@ pub(super) fn excuse_comparisons(history: &History, calls: &mut [Call<RecordedOp
             if begun.last().is_some_and(|period| call.call < period.end) {
                 call.operation = match call.operation {
                     Overwrite(new) => Put(new),
+                    Extend(suffix) => Append(suffix),
                     _ => CasMismatch(ValueId::NOT_INTERNED),
                 };
             }
@@ -45,7 +46,9 @@ fn periods_holding(
     is_wanted: &dyn Fn(ValueId) -> bool,
 ) -> Vec<std::ops::Range<u32>> {
     let written = |call: &Call<RecordedOperation>| match call.operation {
-        Put(value) | Append(value) | Cas(_, value) | Overwrite(value) => Some(value),
+        Put(value) | Append(value) | Extend(value) | Cas(_, value) | Overwrite(value) => {
+            Some(value)
+        }
         AppendTo { suffix, .. } | AppendGiving { suffix, .. } => Some(suffix),
         // A delete that found nothing counts as such a get, and may have removed an empty value.
         Get(ValueId::NIL) if is_wanted(ValueId::NIL) => Some(ValueId::NIL),

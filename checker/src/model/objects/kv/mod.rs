@@ -10,7 +10,6 @@
 //! decides which other results of updates are checked.
 
 mod empty_values;
-mod likeness;
 pub(crate) mod results;
 
 use std::sync::Arc;
@@ -24,8 +23,8 @@ use crate::model::problem::{Algorithms, Specialised};
 use crate::model::{
     Call, CallsOfKey, ModelError, Part, Specification, calls_by_key, unknown_function_error,
 };
-use KeyOperation::{Append, Cas, CasMismatch, Get, Put, ReplaceOther};
-use results::meaning_of;
+use KeyOperation::{Append, Cas, CasMismatch, Extend, Get, Put, ReplaceOther};
+use results::{flag_of, is_same, meaning_of};
 
 /// Specification of one key of a key-value store.
 #[derive(Clone, Debug)]
@@ -68,6 +67,8 @@ pub(crate) enum KeyOperation {
     Put(Content),
     /// An append of this suffix.
     Append(Content),
+    /// An append of this suffix to a key that was not empty.
+    Extend(Content),
     /// A successful compare-and-set, with the expected content and the new one.
     Cas(Box<[Content; 2]>),
     /// A compare-and-set that expected this content but found another.
@@ -86,6 +87,8 @@ pub(crate) enum RecordedOperation {
     CasMismatch(ValueId),
     /// A put or delete that found a value.
     Overwrite(ValueId),
+    /// An append that found a value.
+    Extend(ValueId),
     /// An append that returned the content before it.
     AppendTo {
         old: ValueId,
@@ -144,7 +147,7 @@ pub(crate) fn recorded_keys(
     let functions: Vec<KvFunction> = history.functions().map(KvFunction::named).collect();
     let mut keys = calls_by_key(history, |operation| {
         if let Some(meaning) = meaning_of(history, operation) {
-            return Ok(Some(update_with_result(operation, meaning)));
+            return Ok(Some(update_with_result(history, operation, meaning)));
         }
         Ok(Some(match functions[operation.function_id()] {
             KvFunction::Get if operation.outcome() == Outcome::Info => return Ok(None),
@@ -167,12 +170,26 @@ pub(crate) fn recorded_keys(
 }
 
 /// Returns the update `operation` as one that also observes the key.
-fn update_with_result(operation: Operation<'_>, meaning: Meaning) -> RecordedOperation {
+fn update_with_result(
+    history: &History,
+    operation: Operation<'_>,
+    meaning: Meaning,
+) -> RecordedOperation {
     let function = KvFunction::named(operation.f());
     let written = if function == KvFunction::Delete { ValueId::NIL } else { operation.input_id() };
     let result = operation.output_id();
     match (meaning, function) {
-        (Meaning::New, _) => RecordedOperation::AppendGiving { new: result, suffix: written },
+        (Meaning::New, KvFunction::Append) => {
+            RecordedOperation::AppendGiving { new: result, suffix: written }
+        }
+        (Meaning::New, _) => {
+            let is_written = is_same(&operation.output(), &history.values().get(written))
+                || is_empty(history, result) && is_empty(history, written);
+            match is_written {
+                true => RecordedOperation::Put(written),
+                false => RecordedOperation::Cas(ValueId::NOT_INTERNED, written),
+            }
+        }
         (Meaning::Old, KvFunction::Append) => {
             RecordedOperation::AppendTo { old: result, suffix: written }
         }
@@ -180,10 +197,17 @@ fn update_with_result(operation: Operation<'_>, meaning: Meaning) -> RecordedOpe
             RecordedOperation::Get(result)
         }
         (Meaning::Old, _) => RecordedOperation::Cas(result, written),
-        _ if operation.output() == Value::Bool(meaning == Meaning::Found) => {
-            RecordedOperation::Overwrite(written)
+        (Meaning::Found | Meaning::Created, _) => {
+            let has_found = flag_of(history, result) == Some(meaning == Meaning::Found);
+            match (has_found, function) {
+                (true, KvFunction::Append) => RecordedOperation::Extend(written),
+                (true, _) => RecordedOperation::Overwrite(written),
+                (false, KvFunction::Append) => {
+                    RecordedOperation::AppendTo { old: ValueId::NIL, suffix: written }
+                }
+                (false, _) => RecordedOperation::Cas(ValueId::NIL, written),
+            }
         }
-        (Meaning::Found | Meaning::Created, _) => RecordedOperation::Cas(ValueId::NIL, written),
     }
 }
 
@@ -208,7 +232,9 @@ pub(crate) fn decode_key(history: &History, key: &CallsOfKey<RecordedOperation>)
             | RecordedOperation::Overwrite(value)
             | RecordedOperation::CasMismatch(value) => whole_values.push(value),
             RecordedOperation::Cas(expected, new) => whole_values.extend([expected, new]),
-            RecordedOperation::Append(value) => appended.push(value),
+            RecordedOperation::Append(value) | RecordedOperation::Extend(value) => {
+                appended.push(value);
+            }
             RecordedOperation::AppendTo { old: whole, suffix }
             | RecordedOperation::AppendGiving { new: whole, suffix } => {
                 whole_values.push(whole);
@@ -249,6 +275,7 @@ impl Kv {
             RecordedOperation::Get(value) => Get(content(value)),
             RecordedOperation::Put(value) => Put(content(value)),
             RecordedOperation::Append(value) => Append(appended(value)),
+            RecordedOperation::Extend(value) => Extend(appended(value)),
             RecordedOperation::AppendTo { old, suffix } => {
                 Cas(Box::new([content(old), content(old).concatenate(&appended(suffix))]))
             }
@@ -260,6 +287,9 @@ impl Kv {
                 ReplaceOther(Box::new([self.init(), content(new)]))
             }
             RecordedOperation::CasMismatch(ValueId::NOT_INTERNED) => CasMismatch(IMPOSSIBLE),
+            RecordedOperation::Cas(ValueId::NOT_INTERNED, new) => {
+                Cas(Box::new([IMPOSSIBLE, content(new)]))
+            }
             RecordedOperation::Cas(expected, new) => Cas(Box::new([expected, new].map(content))),
             RecordedOperation::CasMismatch(expected) => CasMismatch(content(expected)),
         }
@@ -285,11 +315,12 @@ impl Kv {
 
 /// Returns the results of completed gets and the contents that were compared, sorted, without those
 /// that are a prefix of another.
-fn longest_observed_contents(calls: &[Call<KeyOperation>]) -> Arc<[Content]> {
+fn longest_observed_contents(calls: &[Call<KeyOperation>], empty: &Content) -> Arc<[Content]> {
     let got = |call: &Call<KeyOperation>| match &call.operation {
         Get(content) if call.ret != NEVER => Some(content.clone()),
         Cas(pair) | ReplaceOther(pair) => Some(pair[0].clone()),
         CasMismatch(expected) => Some(expected.clone()),
+        Extend(_) => Some(empty.clone()),
         Get(_) | Put(_) | Append(_) => None,
     };
     let mut gets: Vec<Content> = calls.iter().filter_map(got).collect();
@@ -322,7 +353,7 @@ impl KeyOperation {
         match self {
             Put(content) => Some(content),
             Cas(pair) | ReplaceOther(pair) => Some(&pair[1]),
-            Get(_) | Append(_) | CasMismatch(_) => None,
+            Get(_) | Append(_) | Extend(_) | CasMismatch(_) => None,
         }
     }
 
@@ -408,6 +439,9 @@ impl Specification for Kv {
             Get(content) => (state == content).then(|| state.clone()),
             Put(content) => Some(self.merge_if_unseen(content.clone())),
             Append(content) => Some(self.merge_if_unseen(state.concatenate(content))),
+            Extend(content) => {
+                (*state != self.init()).then(|| self.merge_if_unseen(state.concatenate(content)))
+            }
             Cas(pair) => (*state == pair[0]).then(|| self.merge_if_unseen(pair[1].clone())),
             CasMismatch(expected) => (state != expected).then(|| state.clone()),
             ReplaceOther(pair) => {
@@ -435,15 +469,16 @@ impl Specification for Kv {
                 Cas(pair) if !holds(&pair[0]) => return false,
                 ReplaceOther(pair) if holds(&pair[0]) => return false,
                 Cas(pair) | ReplaceOther(pair) => &pair[1],
-                Append(Content::Text(suffix)) => {
+                Extend(_) if holds(&self.init()) => return false,
+                Append(Content::Text(suffix)) | Extend(Content::Text(suffix)) => {
                     text += suffix;
                     return true;
                 }
-                Append(Content::List(suffix)) => {
+                Append(Content::List(suffix)) | Extend(Content::List(suffix)) => {
                     items.extend_from_slice(suffix);
                     return true;
                 }
-                Put(content) | Append(content) => content,
+                Put(content) | Append(content) | Extend(content) => content,
             };
             base = replacement.clone();
             text.clear();
@@ -455,8 +490,8 @@ impl Specification for Kv {
     /// Shrinks the state space by merging all contents that no get can observe, even after appends,
     /// into the single state `Unseen`.
     fn focus(&self, calls: &[Call<KeyOperation>]) -> Option<Self> {
-        let seen =
-            (self.content_type != ContentType::Whole).then(|| longest_observed_contents(calls))?;
+        let seen = (self.content_type != ContentType::Whole)
+            .then(|| longest_observed_contents(calls, &self.init()))?;
         Some(Kv { content_type: self.content_type, seen: Some(seen) })
     }
 
@@ -486,14 +521,14 @@ impl Specification for Kv {
         let got = match observer {
             Get(got) => got,
             Cas(pair) => &pair[0],
-            CasMismatch(_) => return !self.is_read(mutator),
+            CasMismatch(_) | Extend(_) => return !self.is_read(mutator),
             ReplaceOther(pair) => {
                 return !self.is_read(mutator) && mutator.replacement() != Some(&pair[0]);
             }
             Put(_) | Append(_) => return false,
         };
         match mutator {
-            Append(appended) => got.contains(appended),
+            Append(appended) | Extend(appended) => got.contains(appended),
             _ => mutator.replacement().is_some_and(|new| got.starts_with(new)),
         }
     }
@@ -501,7 +536,10 @@ impl Specification for Kv {
     /// An indeterminate update can be dropped if no operation observes it. In that case nothing that
     /// depends on the state can lie between it and the next put.
     fn unneeded(&self, calls: &[Call<KeyOperation>]) -> Vec<bool> {
-        if calls.iter().any(|call| matches!(call.operation, CasMismatch(_) | ReplaceOther(_))) {
+        if calls
+            .iter()
+            .any(|call| matches!(call.operation, CasMismatch(_) | ReplaceOther(_) | Extend(_)))
+        {
             return vec![false; calls.len()];
         }
         let observers: Vec<KeyOperation> = match self.content_type {
@@ -509,7 +547,7 @@ impl Specification for Kv {
             // Gets whose result is a prefix of another result can be skipped, because the longer
             // result contains everything that they contain.
             ContentType::Text | ContentType::List => {
-                longest_observed_contents(calls).iter().cloned().map(Get).collect()
+                longest_observed_contents(calls, &self.init()).iter().cloned().map(Get).collect()
             }
         };
         let seen = |update| observers.iter().any(|observer| self.observes(observer, update));

@@ -1,38 +1,23 @@
 //! Decides what the results of `put`, `append` and `delete` may mean.
 //!
-//! The form of a function's results decides whether they are checked at all: most must be values that
-//! were written to their key, or they must be flags of both kinds. Lengths, revisions, "OK" and
-//! repeated arguments have neither form. If a form has several meanings, the check tries each. A form
-//! that may be a coincidence is checked too, but proves no violation.
+//! A function whose results are all acknowledgements needs no check. An *acknowledgement* is no
+//! result at all, the echoed argument or key, a number that nobody wrote, a word for success, or the
+//! function's one other result if that is neither a flag nor a value of the history.
 
 use std::fmt;
 
-use rustc_hash::{FxHashMap, FxHashSet};
+use rustc_hash::FxHashSet;
 
-use super::KvFunction::{self, Append, Cas, Delete, Put};
-use super::likeness::{Likeness, before_append, is_same, likeness_to_values};
+use super::KvFunction::{self, Append, Cas, Delete, Get, Put};
 use super::{found_nothing, is_empty};
-use crate::history::operation::{History, Meaning, Operation, Outcome};
+use crate::history::operation::{History, Meaning, OpId, Operation, Outcome};
 use crate::history::records::outcome_words::Status;
 use crate::history::value::Value;
 use crate::history::value::intern::ValueId;
 
-/// The start of the name of each [`Meaning`]. No formatted value starts like this.
-pub(crate) const MEANING_PREFIX: &str = "the ";
-/// Number of bytes at the start of a result that must consist of written strings.
-const EXAMINED_BYTES: usize = 32;
-/// Number of updates from which a result that never varies is an acknowledgement.
-const MIN_ACKNOWLEDGEMENTS: usize = 3;
-
 impl fmt::Display for Meaning {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(MEANING_PREFIX)?;
-        f.write_str(match self {
-            Meaning::Old => "old value",
-            Meaning::New => "new value",
-            Meaning::Found => "found flag",
-            Meaning::Created => "created flag",
-        })
+        write!(f, "the {} {}", self.name(), if self.is_flag() { "flag" } else { "value" })
     }
 }
 
@@ -45,251 +30,230 @@ pub(crate) fn is_update(f: &str) -> bool {
 #[inline]
 pub(crate) fn meaning_of(history: &History, operation: Operation<'_>) -> Option<Meaning> {
     let meaning = (*history.result_meanings.as_ref()?.get(operation.function_id())?)?;
-    let has_form = match form_of(history, operation)? {
-        Form::Flag(_) => matches!(meaning, Meaning::Found | Meaning::Created),
-        Form::Empty | Form::Other => matches!(meaning, Meaning::Old | Meaning::New),
+    let result = operation.output_id();
+    let has_form = match meaning.is_flag() {
+        true => flag_of(history, result).is_some(),
+        false => !is_outcome_word(history, result),
     };
-    (has_form && !found_nothing(history, operation)).then_some(meaning)
+    let is_checked = operation.outcome() == Outcome::Ok && !found_nothing(history, operation);
+    (is_checked && has_form).then_some(meaning)
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Form {
-    Flag(bool),
-    Empty,
-    Other,
-}
-
-/// Returns the form of the result of `update`, unless it has none, or only a word such as "OK".
-fn form_of(history: &History, update: Operation<'_>) -> Option<Form> {
-    let result = update.output_id();
+/// Returns the flag that `result` stands for: true or false, or a count of 1 or 0.
+pub(super) fn flag_of(history: &History, result: ValueId) -> Option<bool> {
     match history.values().atom(result) {
-        _ if update.outcome() != Outcome::Ok => None,
-        _ if is_empty(history, result) => Some(Form::Empty),
-        Some(Value::Bool(flag)) => Some(Form::Flag(*flag)),
-        Some(Value::Text(word))
-            if !is_numeric(history, result) && Status::of_word(word).is_some() =>
-        {
-            None
+        Some(Value::Bool(flag)) => Some(*flag),
+        _ => [false, true]
+            .into_iter()
+            .find(|flag| ValueId::from_inline_int((*flag).into()) == Some(result)),
+    }
+}
+
+fn is_outcome_word(history: &History, result: ValueId) -> bool {
+    history.values().atom(result).and_then(Value::as_text).and_then(Status::of_word).is_some()
+}
+
+/// Returns whether two values are equal, or are a number and its digits.
+pub(super) fn is_same(one: &Value, other: &Value) -> bool {
+    match (one, other) {
+        (Value::Text(text), Value::Int(number)) | (Value::Int(number), Value::Text(text)) => {
+            text.parse() == Ok(*number)
         }
-        _ => Some(Form::Other),
+        _ => one == other,
     }
 }
 
-fn is_numeric(history: &History, value: ValueId) -> bool {
-    match history.values().atom(value) {
-        Some(Value::Text(text)) => text.parse::<i64>().is_ok(),
-        Some(other) => matches!(other, Value::Int(_) | Value::Number(_)),
-        None => history.values().items(value).is_none(),
-    }
-}
-
-/// The meanings that the form of one function's results allows.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Candidates {
-    /// The likeliest meaning comes first. Empty if the results are not checked.
-    pub(crate) meanings: &'static [Meaning],
-    /// Whether the results may have that form only by coincidence.
-    pub(crate) is_doubtful: bool,
-}
-
-/// Returns the candidates for each function of `history`, or nothing if no result is checked.
-pub(crate) fn possible_meanings(history: &History) -> Vec<Candidates> {
-    let are_updates: Vec<bool> = history.functions().map(is_update).collect();
-    let has_result = |update: Operation<'_>| {
-        are_updates[update.function_id()]
-            && update.output_id() != update.input_id()
-            && form_of(history, update).is_some_and(|form| form != Form::Empty)
-    };
-    if !history.operations().any(has_result) {
+/// Returns the deletes whose result says that they found nothing.
+pub(crate) fn empty_deletes(history: &History) -> Vec<OpId> {
+    if !history.functions().any(|f| f == "delete") {
         return Vec::new();
     }
-    let written = Written::of(history);
-    let of_function = |f| if is_update(f) { written.candidates(f) } else { Candidates::default() };
-    let all: Vec<Candidates> = history.functions().map(of_function).collect();
-    if all.iter().all(|candidates| candidates.meanings.is_empty()) { Vec::new() } else { all }
+    history.operations().filter(|it| found_nothing(history, *it)).map(Operation::id).collect()
 }
 
-/// Returns the value that `update` tries to put or append.
-pub(super) fn written_value(history: &History, update: Operation<'_>) -> Option<ValueId> {
-    match (KvFunction::named(update.f()), history.values().items(update.input_id())) {
-        (Put | Append, _) => Some(update.input_id()),
-        (Cas, Some(&[_, new])) => Some(new),
-        _ => None,
+/// Returns whether some update returns more than an acknowledgement.
+pub(crate) fn has_meaningful_results(history: &History) -> bool {
+    possible_meanings(history).iter().any(|meanings| !meanings.is_empty())
+}
+
+/// Returns, for each function of `history`, the meanings that its results may have. A function that
+/// only acknowledges has none.
+pub(crate) fn possible_meanings(history: &History) -> Vec<Vec<Meaning>> {
+    let results = own_results(history);
+    if results.iter().all(FxHashSet::is_empty) {
+        return vec![Vec::new(); results.len()];
     }
-}
-
-/// The values that a history's updates have tried to write.
-struct Written<'a> {
-    history: &'a History,
-    keys: FxHashMap<Option<ValueId>, WrittenToKey>,
-}
-
-#[derive(Default)]
-struct WrittenToKey {
-    /// The values, and the items of those that are lists.
-    values: FxHashSet<ValueId>,
-    /// The first [`EXAMINED_BYTES`] of each value as text, if the history has appends.
-    texts: FxHashSet<Vec<u8>>,
-}
-
-impl<'a> Written<'a> {
-    fn of(history: &'a History) -> Self {
-        let values = history.values();
-        let has_appends = history.functions().any(|f| f == "append");
-        let mut keys: FxHashMap<_, WrittenToKey> = FxHashMap::default();
-        for update in history.operations() {
-            let Some(value) = written_value(history, update) else { continue };
-            let key = keys.entry(update.key_id()).or_default();
-            key.values.insert(value);
-            if has_appends {
-                key.values.extend(values.items(value).unwrap_or_default());
-                key.texts.insert(values.get(value).name().bytes().take(EXAMINED_BYTES).collect());
+    let known = KnownValues::of(history);
+    let functions = || history.functions().map(KvFunction::named).zip(&results);
+    let mut possible: Vec<Vec<Meaning>> = functions()
+        .map(|(function, results)| match known.are_acknowledgements(results) {
+            true => Vec::new(),
+            false => known.meanings_of(function, results),
+        })
+        .collect();
+    // Where updates return values, results of several kinds are more likely wrong values.
+    if possible.iter().flatten().any(|meaning| !meaning.is_flag()) {
+        for (id, (function, results)) in functions().enumerate() {
+            if possible[id].is_empty() && has_mixed_results(history, id, results) {
+                possible[id] = known.meanings_of(function, results);
             }
         }
-        Written { history, keys }
     }
+    possible
+}
 
-    /// Returns the updates with the function `f` whose results have this `form`.
-    fn with_form(&self, f: &str, form: Form) -> impl Iterator<Item = Operation<'a>> {
-        let history = self.history;
-        let fits = move |update: &Operation<'_>| {
-            update.f() == f && form_of(history, *update) == Some(form)
-        };
-        history.operations().filter(fits)
-    }
+/// Returns whether the updates with the function `id` have results of several of these kinds: empty,
+/// one of `own`, and the argument.
+fn has_mixed_results(history: &History, id: usize, own: &FxHashSet<ValueId>) -> bool {
+    let updates =
+        history.operations().filter(|it| it.function_id() == id && it.outcome() == Outcome::Ok);
+    let results =
+        updates.filter(|it| is_update(it.f()) && !is_outcome_word(history, it.output_id()));
+    let mut kinds =
+        results.map(|it| (is_empty(history, it.output_id()), own.contains(&it.output_id())));
+    let first = kinds.next();
+    kinds.any(|kind| Some(kind) != first)
+}
 
-    fn candidates(&self, f: &str) -> Candidates {
-        let results: Vec<Operation<'_>> =
-            self.with_form(f, Form::Other).filter(has_own_result).collect();
-        if results.is_empty() {
-            return Candidates { meanings: self.meanings_of_flags(f), is_doubtful: false };
+/// Returns, for each function of `history`, which of the `stated` meanings its results have.
+///
+/// A store may return something from only some of its updates. So a function that only acknowledges
+/// stays unchecked, unless all do.
+pub(crate) fn stated_meanings(history: &History, stated: &[Meaning]) -> Vec<Option<Meaning>> {
+    let possible = possible_meanings(history);
+    // In a file without results, the reader has copied each argument.
+    let has_results = || {
+        history
+            .operations()
+            .any(|it| it.output_id() != it.input_id() && it.outcome() == Outcome::Ok)
+    };
+    let only_acknowledges = possible.iter().all(Vec::is_empty) && has_results();
+    let choose = |(f, possible): (&str, &Vec<Meaning>)| {
+        if !is_update(f) || possible.is_empty() && !only_acknowledges {
+            return None;
         }
-        let is_append = KvFunction::named(f) == Append;
-        let has_empty = self.with_form(f, Form::Empty).next().is_some();
-        let has_extension = is_append && self.with_form(f, Form::Other).any(ends_with_argument);
-        let values = results.iter().filter(|update| self.could_hold_result(**update)).count();
-        let are_numbers = results.iter().all(|update| is_numeric(self.history, update.output_id()));
-        let may_be_values = match are_numbers {
-            true => self.may_numbers_be_values(f, &results, values),
-            false => 2 * values >= results.len() && (has_empty || !self.is_one_word(&results)),
+        let has_form = |meaning: &&Meaning| {
+            only_acknowledges || possible.iter().any(|other| other.is_flag() == meaning.is_flag())
         };
-        let likeness =
-            if may_be_values { likeness_to_values(self.history, &results) } else { Likeness::None };
-        let meanings: &[Meaning] = match (has_extension, has_empty) {
-            _ if likeness == Likeness::None => &[],
-            (false, _) => &[Meaning::Old],
-            (true, true) => &[Meaning::Old, Meaning::New],
-            (true, false) => &[Meaning::New, Meaning::Old],
-        };
-        // A result that nobody wrote may stand for a missing key, as -1 does. So may the argument.
-        let has_echo = !is_append && results.len() < self.with_form(f, Form::Other).count();
-        let may_have_placeholder = !has_empty && (values < results.len() || has_echo);
-        Candidates { meanings, is_doubtful: likeness == Likeness::Doubtful || may_have_placeholder }
-    }
-
-    /// Returns the meanings of the results of `f`, if they are flags of both kinds. A result that is
-    /// always true only acknowledges the update.
-    fn meanings_of_flags(&self, f: &str) -> &'static [Meaning] {
-        let history = self.history;
-        let with_flag = |flag| self.with_form(f, Form::Flag(flag));
-        let has_flag = |flag| with_flag(flag).any(|update| has_own_result(&update));
-        let has_put = |is_wanted: fn(&Value) -> bool| {
-            let mut puts = history.operations().filter(|put| KvFunction::named(put.f()) == Put);
-            puts.any(|put| history.values().atom(put.input_id()).is_some_and(is_wanted))
-        };
-        match KvFunction::named(f) {
-            // The model cannot tell a key that holds nil from a missing one.
-            _ if !has_flag(true) || !has_flag(false) || has_put(Value::is_nil) => &[],
-            Delete => &[Meaning::Found],
-            // The flags may be old values.
-            Put if has_put(|value| matches!(value, Value::Bool(_))) => &[],
-            Put if self.is_any_read(&mut with_flag(false)) => &[Meaning::Found, Meaning::Created],
-            _ => &[],
+        let likely = stated.iter().find(|meaning| possible.contains(meaning));
+        match likely.or_else(|| stated.iter().find(has_form))? {
+            Meaning::Created if KvFunction::named(f) == Delete => Some(Meaning::Found),
+            meaning => Some(*meaning),
         }
-    }
+    };
+    history.functions().zip(&possible).map(choose).collect()
+}
 
-    /// Returns whether the numeric `results` of `f`, of which `values` were written, may be values
-    /// rather than counts, lengths or revisions.
-    fn may_numbers_be_values(&self, f: &str, results: &[Operation<'_>], values: usize) -> bool {
-        // The first old value of a key is empty.
-        let has_empty = self.with_form(f, Form::Empty).next().is_some();
-        let is_majority = 2 * values > results.len();
-        let is_count = |update: &Operation<'_>| matches!(&*update.output().name(), "0" | "1");
-        match KvFunction::named(f) {
-            Delete if results.iter().all(is_count) || self.has_numbered_puts() => false,
-            Delete => has_empty && is_majority || values == results.len(),
-            Append if results[0].output().as_text().is_none() => false,
-            Append if self.with_form(f, Form::Other).all(ends_with_argument) => is_majority,
-            _ => has_empty && is_majority,
-        }
-    }
-
-    /// Returns whether all `results` are one word that nobody wrote, although its letters may have been.
-    fn is_one_word(&self, results: &[Operation<'_>]) -> bool {
-        let word = results[0].output_id();
-        results.len() >= MIN_ACKNOWLEDGEMENTS
-            && results.iter().all(|update| update.output_id() == word)
-            && self.keys.values().all(|key| !key.values.contains(&word))
-    }
-
-    /// Returns whether a get returned the value of one of `puts`. Otherwise their result may mean that
-    /// they were refused.
-    fn is_any_read(&self, puts: &mut dyn Iterator<Item = Operation<'a>>) -> bool {
-        let values: FxHashSet<_> = puts.map(|put| (put.key_id(), put.input_id())).collect();
-        let mut gets =
-            self.history.operations().filter(|get| KvFunction::named(get.f()) == KvFunction::Get);
-        gets.any(|get| values.contains(&(get.key_id(), get.output_id())))
-    }
-
-    /// Returns whether every put returns a number, such as a revision, and not just its argument.
-    fn has_numbered_puts(&self) -> bool {
-        let puts = || {
-            self.history
-                .operations()
-                .filter(|put| KvFunction::named(put.f()) == Put && put.outcome() == Outcome::Ok)
-        };
-        puts().all(|put| is_numeric(self.history, put.output_id()))
-            && puts().any(|put| put.output_id() != put.input_id())
-    }
-
-    /// Returns whether the result of `update` is, or starts like, a content that its key can have had.
-    fn could_hold_result(&self, update: Operation<'_>) -> bool {
-        let Some(key) = self.keys.get(&update.key_id()) else { return false };
-        let values = self.history.values();
+/// Returns, for each function, the distinct results of its updates that are not empty, and repeat
+/// neither the argument nor the key.
+fn own_results(history: &History) -> Vec<FxHashSet<ValueId>> {
+    let are_updates: Vec<bool> = history.functions().map(is_update).collect();
+    let mut results = vec![FxHashSet::default(); are_updates.len()];
+    for update in history.operations() {
         let result = update.output_id();
-        key.values.contains(&result)
-            || values.items(result).is_some_and(|items| {
-                !key.texts.is_empty() && items.iter().all(|item| key.values.contains(item))
-            })
-            || values
-                .atom(result)
-                .and_then(Value::as_text)
-                .is_some_and(|text| key.starts_with_pieces(text.as_bytes()))
-    }
-}
-
-impl WrittenToKey {
-    /// Returns whether written strings, one after the other, cover the examined start of `text`.
-    fn starts_with_pieces(&self, text: &[u8]) -> bool {
-        let examined = text.len().min(EXAMINED_BYTES);
-        let mut is_boundary = [false; 2 * EXAMINED_BYTES];
-        is_boundary[0] = true;
-        for start in 0..examined {
-            if is_boundary[start] {
-                for end in start + 1..=text.len().min(start + EXAMINED_BYTES) {
-                    is_boundary[end] |= self.texts.contains(&text[start..end]);
-                }
-            }
+        // Most histories end at the first test, which does not branch on the kind of operation.
+        let may_be_own = are_updates[update.function_id()]
+            & (result != update.input_id())
+            & (result != ValueId::NIL);
+        if may_be_own
+            && update.outcome() == Outcome::Ok
+            && Some(result) != update.key_id()
+            && !is_empty(history, result)
+            && !results[update.function_id()].contains(&result)
+            && !is_same(&update.output(), &update.input())
+        {
+            results[update.function_id()].insert(result);
         }
-        is_boundary[examined..].contains(&true)
     }
+    results
 }
 
-/// Returns whether the result of `update` repeats neither its argument nor its key.
-fn has_own_result(update: &Operation<'_>) -> bool {
-    !is_same(&update.output(), &update.input()) && Some(update.output_id()) != update.key_id()
+/// The values that a history's operations wrote, tried to write, or read.
+struct KnownValues<'a> {
+    history: &'a History,
+    values: FxHashSet<ValueId>,
+    has_appends: bool,
 }
 
-fn ends_with_argument(append: Operation<'_>) -> bool {
-    before_append(&append.output(), &append.input()).is_some()
+impl<'a> KnownValues<'a> {
+    fn of(history: &'a History) -> Self {
+        let functions: Vec<KvFunction> = history.functions().map(KvFunction::named).collect();
+        let value = |operation: Operation<'_>| match functions[operation.function_id()] {
+            Put | Append => Some(operation.input_id()),
+            Cas => history.values().items(operation.input_id())?.last().copied(),
+            Get => Some(operation.output_id()),
+            _ => None,
+        };
+        let values = history.operations().filter_map(value).collect();
+        KnownValues { history, values, has_appends: functions.contains(&Append) }
+    }
+
+    /// Returns whether `value` is known, as it is or as a number in place of its digits, or the reverse.
+    fn contains(&self, value: &Value) -> bool {
+        let other_form = match value {
+            Value::Int(number) => Some(Value::text(number.to_string())),
+            Value::Text(text) => text.parse().ok().map(Value::Int),
+            _ => None,
+        };
+        let is_known = |form: &Value| {
+            self.history.values().find(form).is_some_and(|id| self.values.contains(&id))
+        };
+        is_known(value) || other_form.as_ref().is_some_and(is_known)
+    }
+
+    /// Returns whether a key may have held `result`: it is known, or it may be the result of appends.
+    fn may_be_content(&self, result: &Value) -> bool {
+        /// Maximum length in bytes of the pieces that are looked up.
+        const MAX_PIECE_BYTES: usize = 256;
+        let is_piece =
+            |piece: &str| piece.len() <= MAX_PIECE_BYTES && self.contains(&Value::text(piece));
+        let is_joined = || match result {
+            Value::List(items) => items.iter().all(|item| self.contains(item)),
+            Value::Text(text) => {
+                let splits = || text.char_indices().skip(1).map(|(at, _)| text.split_at(at));
+                splits().any(|(start, _)| is_piece(start)) && splits().any(|(_, end)| is_piece(end))
+            }
+            _ => false,
+        };
+        self.contains(result) || self.has_appends && is_joined()
+    }
+
+    fn are_acknowledgements(&self, results: &FxHashSet<ValueId>) -> bool {
+        let mut constants = 0;
+        results.iter().all(|id| {
+            let result = self.history.values().get(*id);
+            let is_number = match &result {
+                Value::Text(text) => text.parse::<i64>().is_ok(),
+                other => matches!(other, Value::Int(_) | Value::Number(_)),
+            };
+            let is_word = is_outcome_word(self.history, *id);
+            constants += usize::from(!is_number && !is_word);
+            is_word
+                || constants <= 1
+                    && !matches!(result, Value::Bool(_))
+                    && !self.may_be_content(&result)
+        })
+    }
+
+    /// Returns the meanings that the `results` of `function` may have, the likeliest first.
+    fn meanings_of(&self, function: KvFunction, results: &FxHashSet<ValueId>) -> Vec<Meaning> {
+        let history = self.history;
+        let results = || results.iter().copied().filter(|id| !is_outcome_word(history, *id));
+        let is_boolean = |id: ValueId| matches!(history.values().atom(id), Some(Value::Bool(_)));
+        let mut meanings = Vec::new();
+        // Some functions return a word such as "STORED", and false if they found nothing.
+        let others: FxHashSet<ValueId> = results().filter(|id| !is_boolean(*id)).collect();
+        let has_flags = match results().any(is_boolean) {
+            true => self.are_acknowledgements(&others),
+            false => !others.is_empty() && others.iter().all(|id| flag_of(history, *id).is_some()),
+        };
+        if !has_flags || !others.is_empty() || self.values.iter().any(|id| is_boolean(*id)) {
+            meanings.push(Meaning::Old);
+            meanings.extend((function == Append).then_some(Meaning::New));
+        }
+        if has_flags {
+            meanings.push(Meaning::Found);
+        }
+        meanings
+    }
 }

@@ -22,11 +22,9 @@
 //! If the limits end this search, the history is undecided.
 //!
 //! Linearizability is not local if ties connect different objects. So if the objects' orders cannot be
-//! merged, the search is repeated with all ties as those of one object. If that decides nothing, each
-//! object is still linearizable, and the report has a warning.
+//! merged, the search is repeated with all ties as those of one object.
 //!
-//! The search across objects is skipped for a model program. A shard lacks the other objects, so it
-//! warns without trying. A history that is being followed keeps all ties only in its final check.
+//! A shard lacks the other objects, so it has a warning instead. A history that is being followed keeps all ties only in its final check.
 
 pub(crate) mod repair;
 pub(crate) mod rows;
@@ -58,6 +56,8 @@ const MAX_ROTATIONS: usize = 6;
 /// Maximum number of checks in the fourth stage, and of operations in all of them.
 const MAX_CHECKS: usize = 256;
 const MAX_RECHECKED_OPERATIONS: usize = 100_000;
+/// Number of checks that the fourth stage may make however long the history is.
+const MIN_CHECKS: usize = 8;
 /// The same for the ties between objects, which that stage decides only in short histories.
 const MAX_RECHECKED_ACROSS_OBJECTS: usize = 10_000;
 /// Maximum step limit of each check.
@@ -65,8 +65,8 @@ const MAX_STEPS_PER_CHECK: u64 = 100_000;
 
 const ONE_OF_SEVERAL_ORDERS: &str = "several clients have events with equal times, and no order of \
     those events is linearizable; the counterexample shows one of the orders";
-const ONLY_ON_EACH_KEY: &str = "each key is linearizable, but no order was found that also keeps each \
-    client's order across keys where events have equal times; record with a finer clock";
+const ONLY_ON_EACH_KEY: &str = "each key is linearizable, but a shard cannot check each client's \
+    order across keys where events have equal times; record with a finer clock";
 /// Maximum number of further orders whose violations are named.
 const MAX_OTHER_REFUTATIONS: usize = 3;
 
@@ -85,32 +85,24 @@ pub(super) fn verdict_with_ties(
         options,
         budget,
         spans_objects,
-        checks_left: MAX_CHECKS.min(max_operations / history.len().max(1)),
+        checks_left: (max_operations / history.len().max(1)).clamp(MIN_CHECKS, MAX_CHECKS),
         enforced: BTreeMap::new(),
         refutations: Vec::new(),
     };
     match search(false, MAX_RECHECKED_OPERATIONS).run(witness, warnings)? {
         Verdict::Valid(witness) if !witness.keeps_client_order(history) => {
-            search(true, MAX_RECHECKED_ACROSS_OBJECTS)
-                .run(&witness, warnings)
-                .or(Some(Verdict::Valid(witness)))
+            search(true, MAX_RECHECKED_ACROSS_OBJECTS).run(&witness, warnings)
         }
         verdict => Some(verdict),
     }
 }
 
-/// Marks linearizability as verified, or warns if `witness` may not keep each client's order, which a
-/// shard cannot know.
-pub(super) fn record_verification(
-    report: &mut Report,
-    history: &History,
-    witness: &Witness,
-    accepted: Accepted,
-) {
-    match !history.has_unordered_ties || !history.is_share() && witness.keeps_client_order(history)
-    {
-        true => report.mark_verified(LINEARIZABLE, accepted),
-        false => report.warnings.push(ONLY_ON_EACH_KEY.to_owned()),
+/// Marks linearizability as verified, or warns that a shard cannot know whether its witness keeps each
+/// client's order.
+pub(super) fn record_verification(report: &mut Report, history: &History, accepted: Accepted) {
+    match history.has_unordered_ties && history.is_share() {
+        true => report.warnings.push(ONLY_ON_EACH_KEY.to_owned()),
+        false => report.mark_verified(LINEARIZABLE, accepted),
     }
 }
 

@@ -1,12 +1,11 @@
 //! Decodes the body of an HTTP response, and decides whether it can be trusted to be what the store
 //! sent.
 
+use rashomon_checker::internal::history::loading::decode::to_text_lossy;
 use std::io::{self, Read};
 
 use flate2::read::{DeflateDecoder, MultiGzDecoder, ZlibDecoder};
-use reqwest::header::{
-    CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, HeaderMap, HeaderName, TRANSFER_ENCODING,
-};
+use reqwest::header::{CONTENT_ENCODING, CONTENT_LENGTH, HeaderMap, HeaderName, TRANSFER_ENCODING};
 use serde_json::Value as Json;
 
 use super::super::response::{BodyDoubt, Response};
@@ -21,13 +20,9 @@ pub(super) fn decode(status: u16, headers: &HeaderMap, body: Vec<u8>) -> Respons
         || codings.last().is_some_and(|it| it == "chunked");
     codings.retain(|it| !body.is_empty() && it != "chunked" && it != "identity");
     let decoded = codings.iter().rev().try_fold(body, |body, coding| decompress(coding, &body));
-    let types = list(headers, &CONTENT_TYPE).concat();
-    let charset = types.split_once("charset=").map_or("", |it| it.1.trim_matches(['"', ' ']));
-    let text = decoded.and_then(|bytes| to_text(charset, &bytes));
+    let text = decoded.map(|bytes| to_text_lossy(&bytes));
     let mut response = Response::new(status, text.as_deref().unwrap_or_default());
     response.has_length = has_length;
-    response.has_other_charset =
-        !charset.is_empty() && !["utf-8", "utf8"].iter().any(|it| charset.starts_with(it));
     response.doubt = match text {
         Err(encoding) => Some(BodyDoubt::Undecodable(encoding)),
         // A compressed stream marks its own end.
@@ -63,20 +58,6 @@ fn read_all(decoder: impl Read) -> io::Result<Vec<u8>> {
         0..=MAX_MESSAGE_BYTES => Ok(bytes),
         _ => Err(io::Error::other(format!("longer than {} MiB", MAX_MESSAGE_BYTES >> 20))),
     }
-}
-
-/// Decodes `bytes` as UTF-8. Invalid bytes become U+FFFD. The error names a character set that does
-/// not extend ASCII.
-fn to_text(charset: &str, bytes: &[u8]) -> Result<String, String> {
-    let is_wide = ["utf-16", "utf-32", "ucs-"].iter().any(|it| charset.starts_with(it));
-    if is_wide && !bytes.is_empty() {
-        return Err(format!("the character set {charset:?}"));
-    }
-    if [&b"\xFF\xFE"[..], b"\xFE\xFF", b"\0\0\xFE\xFF"].iter().any(|it| bytes.starts_with(it)) {
-        return Err("a byte order mark of UTF-16 or UTF-32".into());
-    }
-    let mark = &b"\xEF\xBB\xBF"[..bytes.len().min(3)];
-    Ok(String::from_utf8_lossy(bytes.strip_prefix(mark).unwrap_or(bytes)).into_owned())
 }
 
 /// Whether `text` is the start of a longer JSON value. `12` may be the start of `123`.
@@ -153,8 +134,6 @@ mod tests {
             (("content-encoding", "gzip"), b"12"),
             (("content-encoding", "gzip"), &too_long),
             (("transfer-encoding", "compress, chunked"), b"12"),
-            (("content-type", "application/json; charset=\"UTF-16LE\""), b"1\x002\x00"),
-            (("content-type", "text/plain"), b"\xFF\xFE5\x00"),
         ] {
             let doubt = response(&[header, ("content-length", "2")], body).doubt;
             assert!(matches!(doubt, Some(BodyDoubt::Undecodable(_))), "{header:?}");
@@ -169,7 +148,11 @@ mod tests {
                 assert_eq!((&whole.doubt, whole.has_length), (&None, false), "{text} {headers:?}");
                 for end in 0..body.len() {
                     let cut = response(&headers, &body[..end]);
-                    assert!(cut.doubt.is_some() || cut.body == whole.body, "{headers:?} {cut:?}");
+                    let is_inside_mark = cut.text == "\u{fffd}";
+                    assert!(
+                        cut.doubt.is_some() || cut.body == whole.body || is_inside_mark,
+                        "{headers:?} {cut:?}"
+                    );
                 }
             }
         }

@@ -304,11 +304,8 @@ impl<'a> Rules<'a> {
         {
             return Ok(Attempt::Done(string));
         }
-        let invalid_text = || BodyDoubt::Undecodable("bytes that are not UTF-8".into());
         if returns_value(workload, operation)
-            && let Some(doubt) = pointer
-                .doubt(response)
-                .or_else(|| pointer.has_foreign_text(response).then(invalid_text))
+            && let Some(doubt) = pointer.doubt(response)
         {
             // A body that is the value itself may have been cut in the store.
             let may_be_damaged = doubt == BodyDoubt::NotJson && pointer.is_whole_body();
@@ -638,21 +635,6 @@ value = "/steps"
             assert_eq!(outcome, Err(problem_of(BodyDoubt::MayBeCut)), "{list}");
         }
         assert_eq!(classify("write x 5", &response), Ok(Attempt::Done(Value::Int(5))));
-    }
-
-    #[test]
-    fn text_in_another_character_set_matters_only_in_the_value() {
-        let response = |body: &[u8]| Response {
-            has_other_charset: true,
-            ..Response::new(200, &String::from_utf8_lossy(body))
-        };
-        let beside = response(b"{\"value\":5,\"by\":\"\xE9\"}");
-        assert_eq!(classify("read x", &beside), Ok(Attempt::Done(Value::Int(5))));
-        for body in [&b"{\"value\":\"\xE9\"}"[..], b"\xA05"] {
-            let problem = classify("read x", &response(body)).unwrap_err();
-            assert_eq!(problem.effect, ProblemEffect::Inconclusive);
-            assert_eq!(classify("write x 5", &response(body)), Ok(Attempt::Done(Value::Int(5))));
-        }
     }
 
     #[test]

@@ -34,8 +34,6 @@ pub(crate) struct Response {
     pub(crate) headers: Map<String, Json>,
     /// Whether the headers say where the body ends.
     pub(crate) has_length: bool,
-    /// Whether the headers declare a character set other than UTF-8.
-    pub(crate) has_other_charset: bool,
     /// The reason why `body` may differ from what the store meant, if there is one.
     pub(crate) doubt: Option<BodyDoubt>,
 }
@@ -59,16 +57,7 @@ impl Response {
             Ok(parsed) => (parsed, BodyForm::Parsed),
             Err(error) => (text.trim_end().into(), BodyForm::of_unparsed(status, &text, &error)),
         };
-        Response {
-            status,
-            body,
-            text,
-            form,
-            headers: Map::new(),
-            has_length: true,
-            has_other_charset: false,
-            doubt: None,
-        }
+        Response { status, body, text, form, headers: Map::new(), has_length: true, doubt: None }
     }
 
     /// Returns the status and the first 120 characters of the body, for the history.
@@ -131,13 +120,6 @@ impl Pointer {
 
     fn is_field(&self) -> bool {
         !self.is_header && !self.is_whole_body()
-    }
-
-    /// Whether the selected value had bytes that are not UTF-8, but may be valid in the response's
-    /// character set. Without such a character set, those bytes are a damaged value.
-    pub(crate) fn has_foreign_text(&self, response: &Response) -> bool {
-        let selected = self.get(response).unwrap_or(&response.body);
-        response.has_other_charset && to_text(selected).contains(char::REPLACEMENT_CHARACTER)
     }
 
     fn get<'a>(&self, response: &'a Response) -> Option<&'a Json> {

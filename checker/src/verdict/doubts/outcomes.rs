@@ -1,5 +1,5 @@
-//! Keeps a violation from resting on a field that the reader or the model overruled, or on a result
-//! that may be a word for an outcome.
+//! Doubts about outcomes: a field that the reader or the model overruled, or a result that may be a
+//! word for an outcome.
 
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use rustc_hash::FxHashSet;
 
 use super::null_fields::missing_field;
-use super::results::is_acknowledgement;
-use crate::common::text::one_line;
+use super::unread_fields::varying;
+use super::{Checked, Doubt, OtherReading, shows_any, with_indeterminate};
 use crate::history::formats::mapping::RecordField;
 use crate::history::formats::unused_fields::may_be_truncated;
 use crate::history::operation::{History, OpId, Operation, Outcome};
@@ -18,50 +18,32 @@ use crate::history::records::reading::{INDETERMINATE, Rule};
 use crate::history::records::vocabulary::{FunctionKind, is_named};
 use crate::history::value::Value;
 use crate::history::value::intern::ValueId;
-use crate::verdict::error::EvaluationError;
-use crate::verdict::guarantees::{Row, Status, first_violated};
-use crate::verdict::report::Report;
+use crate::verdict::input::results::is_acknowledgement;
 use crate::verdict::spec::Spec;
 
-/// If `report` has a violation, calls `check` again with the doubtful operations indeterminate. A
-/// violation that remains replaces it, and `history` keeps those changes. Otherwise it is undecided.
-pub(crate) fn confirm_violation(
-    spec: &Spec,
-    report: &mut Report,
-    history: &mut History,
-    check: &dyn Fn(&History) -> Result<Report, EvaluationError>,
-) {
-    let Some(violated) = first_violated(&report.guarantees).filter(|_| spec.system.is_none())
-    else {
-        return;
-    };
+/// Words that some programs return for a missing value.
+const ABSENT_WORDS: &str = "nil null none nothing absent missing undefined empty";
+/// Words that occur in error messages, in addition to those that are an outcome on their own.
+const ERROR_WORDS: &str = "not no cannot unable reset closed broken busy denied invalid lost wrong \
+    unreachable expired retry timed eof";
+
+/// Returns one doubt about all operations whose outcome may have been misread.
+pub(super) fn doubts(Checked { spec, report, history, is_violation }: Checked<'_>) -> Vec<Doubt> {
+    // An indeterminate operation cannot cause a violation.
+    if !is_violation {
+        return Vec::new();
+    }
     let doubtful = doubtful_operations(spec, history);
-    let shown = report.counterexample.iter().flat_map(|found| found.shown());
-    let shown = FxHashSet::from_iter(shown.chain(&violated.operations).map(|line| line.id));
-    let is_shown = |ids: &[OpId]| ids.iter().any(|id| shown.contains(id));
-    let Some((cause, _)) = doubtful.iter().max_by_key(|(_, ids)| is_shown(ids)) else { return };
-    let mut rest = history.clone();
+    let Some((cause, _)) = doubtful.iter().max_by_key(|(_, ids)| shows_any(report, ids)) else {
+        return Vec::new();
+    };
+    let mut weaker = with_indeterminate(history, doubtful.values().flatten().copied());
     for (rule, ids) in &doubtful {
-        ids.iter().for_each(|id| rest.mark_indeterminate(*id));
-        rest.reading.rules.remove(rule);
-        rest.reading.add(Rule { meaning: INDETERMINATE, ..rule.clone() }, ids.len());
+        weaker.reading.rules.remove(rule);
+        weaker.reading.add(Rule { meaning: INDETERMINATE, ..rule.clone() }, ids.len());
     }
-    match check(&rest) {
-        Ok(again) if first_violated(&again.guarantees).is_some() => *report = again,
-        _ => {
-            let Rule { subject, recorded, .. } = cause;
-            let why = one_line(format!(
-                "whether there is a violation depends on the meaning of {subject} with {recorded}"
-            ));
-            for row in report.guarantees.iter_mut().filter(|row| row.verdict == Status::Violated) {
-                let (guarantee, why) = (row.guarantee.clone(), Some(why.clone()));
-                *row = Row { guarantee, why, ..Row::new("", row.given, Status::Unknown) };
-            }
-            (report.counterexample, report.hint, report.proof) = (None, None, String::new());
-            report.update_verdict();
-        }
-    }
-    *history = rest;
+    let subject = format!("the meaning of {} with {}", cause.subject, cause.recorded);
+    vec![Doubt { subject, other: OtherReading::Weaker(weaker) }]
 }
 
 /// Returns the operations that may have been misread, by the reason.
@@ -106,7 +88,7 @@ struct Results<'a> {
 impl Results<'_> {
     fn doubt(&self, operation: Operation<'_>) -> Option<Rule> {
         let (f, id) = (operation.f(), operation.output_id());
-        let (kind, is_foreign) = (FunctionKind::of(f), self.history.reading.is_foreign);
+        let kind = FunctionKind::of(f);
         // A user's model gives results its own meaning.
         if operation.outcome() != Outcome::Ok
             || self.spec.has_model_program()
@@ -120,6 +102,7 @@ impl Results<'_> {
                 match Word::of_word(text) {
                     Some(Word::Absent) => &["nil", "ok"],
                     Some(_) => &["info", "ok"],
+                    None if is_named(text, ABSENT_WORDS) => &["nil", "ok"],
                     None => &["nil", "info", "ok"],
                 }
             }
@@ -145,9 +128,11 @@ impl Results<'_> {
                     _ => self.may_be_outcome(text).then_some(&["info", "fail", "ok"])?,
                 }
             }
-            (FunctionKind::Lock, Value::Int(0)) if is_foreign => &["fail", "ok"],
+            (FunctionKind::Lock, Value::Int(0)) if self.history.reading.is_foreign => {
+                &["fail", "ok"]
+            }
             (_, Value::Bool(false))
-                if is_foreign && matches!(f, "write" | "w" | "put" | "append") =>
+                if matches!(f, "write" | "w" | "put" | "append") && !self.spec.states_results() =>
             {
                 &["info", "fail", "ok"]
             }
@@ -193,7 +178,7 @@ impl Results<'_> {
         };
         let lines: FxHashSet<u32> =
             reads().filter_map(|read| Some(read.return_place()?.line)).collect();
-        let field = history.unused.varying().find(|field| {
+        let field = varying(history).find(|field| {
             field.values().any(|(line, text)| lines.contains(&line) && may_be_result(text))
         })?;
         let mut rule = Rule::new(
@@ -206,15 +191,13 @@ impl Results<'_> {
         Some((rule, ids))
     }
 
-    /// Returns whether `text` is a known outcome, or in a foreign history any word or message.
+    /// Returns whether `text` is a word for an outcome or a missing value, or an error message.
     fn may_be_outcome(&self, text: &str) -> bool {
-        const MIN_WORD_LETTERS: usize = 3;
         const MAX_MESSAGE_BYTES: usize = 500;
-        let is_word = |word: &str| {
-            !word.contains(char::is_numeric)
-                && word
-                    .split(|it: char| !it.is_alphabetic())
-                    .any(|letters| letters.len() >= MIN_WORD_LETTERS)
+        let is_telling = |word: &str| {
+            Word::of_word(word).is_some_and(|outcome| outcome != Word::Success)
+                || is_named(word, ABSENT_WORDS)
+                || is_named(word, ERROR_WORDS)
         };
         let is_value = |part: &str| {
             self.history.values().find(&Value::text(part)).is_some_and(|id| self.is_written(id))
@@ -227,9 +210,8 @@ impl Results<'_> {
                 && splits().any(|(_, end)| is_value(end))
         };
         Word::of_word(text).is_some()
-            || self.history.reading.is_foreign
-                && text.len() <= MAX_MESSAGE_BYTES
-                && text.split(' ').any(is_word)
+            || text.len() <= MAX_MESSAGE_BYTES
+                && (is_named(text, ABSENT_WORDS) || words(text).any(is_telling))
                 && !is_joined()
     }
 
@@ -246,4 +228,15 @@ impl Results<'_> {
         });
         written.contains(&value)
     }
+}
+
+/// Splits `text` at all characters but letters, and before each capital that follows a small letter.
+fn words(text: &str) -> impl Iterator<Item = &str> {
+    let bytes = text.as_bytes();
+    let is_same_word = |one: &u8, next: &u8| {
+        one.is_ascii_alphabetic()
+            && next.is_ascii_alphabetic()
+            && !(one.is_ascii_lowercase() && next.is_ascii_uppercase())
+    };
+    bytes.chunk_by(is_same_word).filter_map(|word| str::from_utf8(word).ok())
 }
