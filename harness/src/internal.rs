@@ -44,6 +44,7 @@ pub mod run {
     pub mod crash_points { pub use crate::run::crash_points::*; }
     pub mod effects { pub use crate::run::effects::*; }
     pub mod entry { pub use crate::run::entry::*; }
+    pub mod observation { pub use crate::run::observation::*; }
     pub mod fault_log { pub use crate::run::fault_log::*; }
     pub mod final_readers { pub use crate::run::final_readers::*; }
     pub mod machine { pub use crate::run::machine::*; }

@@ -550,7 +550,11 @@ impl ClusterHandle {
                     reference.term, other.term
                 ),
             }),
-            None if lacks_leader => disagreement("no node is the leader".into()),
+            None if lacks_leader => Err(Unsettled {
+                kind: Obstacle::NoLeader,
+                why: "no node is the leader".into(),
+                state,
+            }),
             None => Ok(()),
         }
     }

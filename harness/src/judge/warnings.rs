@@ -27,7 +27,7 @@ const OUTAGE_OPERATIONS: f64 = 10.0;
 pub(super) fn untested_assertions(properties: &Properties) -> Option<Note> {
     let text =
         format!("never reached or never true, so not tested: {}", properties.describe_gaps()?);
-    Some(Note::new(NoteKind::SkippedTests, text).named("assertions"))
+    Some(Note::new(NoteKind::SkippedTests, text).about("assertions"))
 }
 
 /// Returns a warning if most of the workload's time had no successful operation, or most of its
@@ -165,7 +165,7 @@ pub(super) fn unfinished_sequence(results: &Results) -> Option<Note> {
     let names = schedule.map_or(&[][..], Schedule::node_names);
     let next = Schedule::name_nodes(&note.asked, names);
     let text = format!("{}, starting with `{next}`; use a longer --time-limit", note.sentence);
-    Some(Note::new(NoteKind::UnusedFaults, text).named("sequence"))
+    Some(Note::new(NoteKind::UnusedFaults, text).about("sequence"))
 }
 
 #[cfg(test)]

@@ -83,7 +83,12 @@ fn upgrade_finding(finding: &mut Value) {
     if let Some(time_ns) = prose::stated_time_ns(&message) {
         finding.insert("time_ns".into(), time_ns.into());
     }
-    if matches!(finding.get("kind").and_then(Value::as_str), Some("crash" | "not-recovered")) {
+    // A failed recovery may also quote the status of a response.
+    let is_about_exit = match finding.get("kind").and_then(Value::as_str) {
+        Some("not-recovered") => message.contains(" exited") || message.contains(" ended"),
+        kind => kind == Some("crash"),
+    };
+    if is_about_exit {
         prose::add_exit(finding, &message);
     }
     if let Some(Value::Array(details)) = finding.get_mut("details")

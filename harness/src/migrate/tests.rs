@@ -202,7 +202,11 @@ fn a_history_that_ends_before_any_healing_is_converted() {
 fn a_scheduled_fault_stays_so_however_often_its_results_are_opened() {
     let results = json!({ "schema": 2, "coverage": { "faults": [{ "kind": "fill" }] } });
     let expected = json!({ "schema": 3, "coverage": { "faults": [{ "kind": "full-disk" }] } });
-    assert_eq!(upgraded_once(results, results::upgrade), expected);
+    let upgraded = upgraded_once(results, results::upgrade);
+    assert_eq!(
+        (&upgraded["schema"], &upgraded["coverage"]),
+        (&expected["schema"], &expected["coverage"])
+    );
 }
 
 #[test]

@@ -124,12 +124,12 @@ impl Note {
 
     /// Creates a warning about the part of the [setup](NoteKind::Setup) that has this `name`.
     pub fn setup(name: &str, text: impl Into<String>) -> Self {
-        Note::new(NoteKind::Setup, text).named(name)
+        Note::new(NoteKind::Setup, text).about(name)
     }
 
     /// Sets the [name](Self::name).
     #[must_use]
-    pub fn named(self, name: impl Into<String>) -> Self {
+    pub fn about(self, name: impl Into<String>) -> Self {
         Note { name: Some(name.into()), ..self }
     }
 

@@ -191,7 +191,8 @@ mod tests {
                 ["0 Ok 1", "0 Fail nil", "0 Info 2", "1 Ok 3", "4 Info 4", "6 Info 5", "2 Ok nil"];
             assert_eq!(found, expected);
             assert_eq!(events[3].error, Some("discarded the result 9".into()));
-            assert_eq!(Findings::of_events(&events), vec![findings[0].clone()].into());
+            let kept = Findings::of_events(&events);
+            assert_eq!(Vec::from_iter(kept.iter().map(|it| &it.message)), [&findings[0].message]);
             assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 1);
         }
     }

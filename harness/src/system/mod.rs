@@ -18,7 +18,6 @@ use client_state::SessionId;
 use cluster_state::Ending;
 use cluster_state::Membership;
 use cluster_state::Survivors;
-use obstacle::Obstacle;
 use properties::Properties;
 use std::collections::BTreeSet;
 use std::future::Future;
@@ -52,6 +51,7 @@ use command_environment::CommandEnvironment;
 use variation::Variation;
 use virtual_time::VirtualTime;
 
+pub use obstacle::Obstacle;
 pub use profile::Profile;
 
 /// The election time of a system that states none.

@@ -4,14 +4,19 @@ use rashomon_checker::internal::verdict::process_exit::ProcessExit;
 
 /// What keeps a cluster from having recovered.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Obstacle {
     /// A node does not serve requests.
     #[default]
     Unavailable,
     /// A node has exited. The lines after the first of the description quote its log.
     Exited(ProcessExit),
-    /// The nodes serve, but differ in their data, their leader or their members.
+    /// The nodes serve, but differ in their data.
     Disagreement,
+    /// The nodes serve, but none of them leads.
+    NoLeader,
+    /// A node that should be a member is none, or the reverse.
+    Membership,
     /// A node has lost data that another node still has.
     ReplicaLost,
     /// A node has lost data, and no node is known to have it.
@@ -28,7 +33,10 @@ impl Obstacle {
     pub(crate) fn finding_name(self) -> &'static str {
         match self {
             Obstacle::Unavailable | Obstacle::Exited(_) => "node-unavailable",
-            Obstacle::Disagreement | Obstacle::ReplicaLost => "nodes-disagree",
+            Obstacle::Disagreement => "nodes-disagree",
+            Obstacle::NoLeader => "no-leader",
+            Obstacle::Membership => "membership-stuck",
+            Obstacle::ReplicaLost => "replica-lost",
             Obstacle::DataLost => "data-missing",
         }
     }

@@ -4,6 +4,7 @@ use rashomon_checker::history::Format;
 use rashomon_checker::internal::history::read::read_bytes;
 use rashomon_harness::internal::judge::check::{Scope, judge_events};
 use rashomon_harness::internal::run::fault_log::FaultSpan;
+use rashomon_harness::internal::run::observation::Observation;
 use rashomon_harness::internal::run::recovery::Recovery;
 use rashomon_harness::internal::search::hunt::summary::SuspectedBug;
 use rashomon_harness::plan::Plan;
@@ -171,7 +172,8 @@ fn repeated_faults_are_one_step_and_crash_points_are_explained() {
     let again =
         |id| fault(id, "power-loss", "power-loss n2".into(), "power-loss n2", "n2 lost power");
     results.coverage.faults.extend([29, 30].map(again));
-    results.coverage.faults[25].observed = "stack: fsync < flush".into();
+    results.coverage.faults[25].observation =
+        Some(Observation::Stack(vec!["fsync".into(), "flush".into()]));
     let text = format(&finding(json!({})), &results, &[]);
     assert_has(
         &text,
@@ -315,7 +317,7 @@ fn an_operation_has_its_error_and_an_early_stop_has_its_time() {
 
 #[test]
 fn a_failure_of_a_node_has_its_detection_and_its_timed_log_lines() {
-    use rashomon_checker::internal::verdict::finding::FindingKind;
+    use rashomon_checker::internal::verdict::finding::{Finding, FindingKind, Findings};
     let log = "[WRN] slow 1\n[WRN] slow 2\n[INF] no error\n[WRN] orphan 7\n[ERR] too late\n";
     for (kind, name, expected) in [
         (FindingKind::Crash, "exit", "by watching the node's process"),
@@ -324,10 +326,8 @@ fn a_failure_of_a_node_has_its_detection_and_its_timed_log_lines() {
     ] {
         let mut results = stale_read();
         results.guarantees.clear();
-        results.add_finding(
-            rashomon_checker::internal::verdict::finding::Finding::new(kind, "n1 broke")
-                .named(name),
-        );
+        results.findings = Findings::default();
+        results.add_finding(Finding::new(kind, "n1 broke").named(name));
         let event = json!({
             "process": "monitor", "type": "info", "f": "finding", "time": 3_000_000_000_u64,
             "value": { "kind": kind.as_str(), "message": "n1 broke" }

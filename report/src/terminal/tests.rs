@@ -9,11 +9,12 @@ use std::path::Path;
 use rashomon_checker::History;
 use rashomon_checker::history::Format;
 use rashomon_checker::internal::history::read::read_bytes;
-use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind, Findings};
 use rashomon_checker::internal::verdict::guarantees;
 use rashomon_checker::verdict::Guarantees;
 use rashomon_harness::internal::judge::check::{Scope, judge_events};
 use rashomon_harness::internal::run::fault_log::FaultSpan;
+use rashomon_harness::internal::run::observation::Observation;
 use rashomon_harness::internal::run::recovery::Recovery;
 use rashomon_harness::plan::Plan;
 use rashomon_nemesis::FaultPlan;
@@ -183,8 +184,7 @@ fn violation_summary_does_not_mention_unclaimed_guarantees() {
 #[test]
 fn the_stack_of_a_crash_point_before_the_violation_is_shown() {
     let mut results = check_history(STALE_READ_HISTORY, "raft", "linearizable");
-    for (from_ns, observed) in [(0, "stack: wal.<sync> < wal.Save"), (u64::MAX, "stack: too.late")]
-    {
+    for (from_ns, stack) in [(0, "wal.<sync> wal.Save"), (u64::MAX, "too.late")] {
         results.coverage.faults.push(FaultSpan {
             id: 9,
             kind: "crash-point".into(),
@@ -195,8 +195,8 @@ fn the_stack_of_a_crash_point_before_the_violation_is_shown() {
             to_ns: Some(from_ns),
             took_effect: true,
             took_effect_ns: None,
-            observed: observed.into(),
-            observation: None,
+            observed: String::new(),
+            observation: Some(Observation::Stack(stack.split(' ').map(String::from).collect())),
             unscheduled: false,
         });
     }
@@ -242,6 +242,7 @@ fn an_undecided_guarantee_hides_no_other_reason_for_an_unknown_verdict() {
         for row in results.guarantees.iter_mut().filter(|row| row.given) {
             row.verdict = guarantees::Status::Unknown;
         }
+        results.findings = Findings::default();
         // Problems with one name can have different causes.
         let messages = ["results were discarded", "a body is unreadable"];
         for message in messages {

@@ -12,6 +12,23 @@ pub(super) const TOPICS: &[Topic] = topics! {
         "The least severe kind of violation: the store did not recover after all faults were healed, \
          or a healthy majority accepted no write. \
          In a warning, an outage is a time without a successful operation."
+    "node-unavailable":
+        "A violation: after all faults were healed, a node did not serve requests again in time."
+    "nodes-disagree":
+        "A violation: after all faults were healed, the nodes serve, but did not reach the same \
+         data in time."
+    "no-leader":
+        "A violation: after all faults were healed, the nodes serve, but none became the leader in \
+         time."
+    "membership-stuck":
+        "A violation: after all faults were healed, the cluster's original members could not be \
+         restored in time."
+    "replica-lost":
+        "A violation: after all faults were healed, a node no longer has the test's table, queue or \
+         stream, although another node has it."
+    "workload-stopped":
+        "A problem: a signal ended the workload before its time limit. Unless there is a violation, \
+         the verdict is UNKNOWN."
     "data-missing":
         "A violation: after all faults were healed, a node responds but no longer has the test's \
          table, queue or stream, and no other node is seen to have it."
@@ -45,6 +62,12 @@ pub(super) const TOPICS: &[Topic] = topics! {
          ran too long without a fault."
     "tests-not-run":
         "A reason why your own tests gave no verdict: some of them never ran."
+    "retried-tests":
+        "A reason why your own tests gave no verdict: the test runner retried some without showing \
+         their errors, which may have been violations."
+    "no-check, no-recovery":
+        "Reasons why your own tests gave no verdict: no command checked the store after its faults, \
+         or returned to the data that it had written before them."
     "client-problem, discarded-outcomes":
         "Reasons for an UNKNOWN verdict: your client program misbehaved, so some or all of its \
          results were not checked."

@@ -73,8 +73,8 @@ pub(super) const TOPICS: &[Topic] = topics! {
         "A problem: the run was stopped because it exceeded a resource limit, such as \
          --memory-limit. Unless there is a violation, the verdict is UNKNOWN."
     "interrupted":
-        "A problem: the run ended before recovery and the final reads were complete, so guarantees \
-         about the final state cannot be decided. Unless there is a violation, the verdict is \
+        "A problem: the run was stopped or killed before it had done all that was planned. If it had \
+         no final reads, guarantees about the final state cannot be decided. Unless there is a violation, the verdict is \
          UNKNOWN."
     "missing-shards":
         "A problem: the work was split into shards (--shard), and the results of some shards are \

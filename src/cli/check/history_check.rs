@@ -6,7 +6,6 @@ use rashomon_checker::internal::common::text::one_line;
 use rashomon_checker::internal::history::read::LoadError;
 use rashomon_checker::internal::model::ModelError;
 use rashomon_checker::internal::verdict::error::EvaluationError;
-use rashomon_checker::internal::verdict::finding::Finding;
 use rashomon_checker::internal::verdict::finding::FindingKind;
 use rashomon_checker::verdict::{self, Report};
 use rashomon_checker::{Spec, VerdictKind};
@@ -123,24 +122,26 @@ impl<'a> HistoryCheck<'a> {
             None => self.spec.check_reader(io::stdin(), &self.source.name()),
         };
         let mut report = report.map_err(|error| self.explain_wrong_file_type(error))?;
-        if report.verdict() == VerdictKind::Valid
-            && let Some(finding) = self.violation_missing_from_history()
-        {
-            report.add(finding);
+        if report.verdict() == VerdictKind::Valid {
+            report.warnings.extend(self.violation_missing_from_history());
         }
         Ok(self.attach_likely_cause(report))
     }
 
-    /// Returns the violation that the run's results record, but its history does not. A stored
-    /// history may lack invariant violations and failed recoveries.
-    fn violation_missing_from_history(&self) -> Option<Finding> {
+    /// Returns a warning if the run's results record a violation that its history does not. A
+    /// stored history may lack invariant violations and failed recoveries.
+    fn violation_missing_from_history(&self) -> Option<String> {
         let path = self.source.path().filter(|_| !self.system.is_empty())?;
         let results = Results::read(&RunDir::open(path.parent()?)).ok()??;
-        let finding = results.findings.decisive()?;
         // A violated guarantee is not missing: the user may have asked for other guarantees.
-        let is_unrecorded =
-            results.verdict == VerdictKind::Violation && finding.kind != FindingKind::Guarantee;
-        is_unrecorded.then(|| finding.clone())
+        let is_unrecorded = results.verdict == VerdictKind::Violation
+            && results.findings.decisive()?.kind != FindingKind::Guarantee;
+        is_unrecorded.then(|| {
+            format!(
+                "the run's results.json records a violation that the history does not show: {}",
+                results.why
+            )
+        })
     }
 
     /// Prints the warnings in `report`, and returns it with the likely cause of its violation, if

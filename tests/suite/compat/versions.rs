@@ -174,7 +174,7 @@ fn the_directory_of_a_killed_run_can_be_checked() {
     assert_command(
         &Workspace::new(),
         "rashomon check 92e839f/test-killed 41b64f6/test-killed",
-        0,
-        &["2 valid"],
+        3,
+        &["2 unknown"],
     );
 }

@@ -161,7 +161,10 @@ fn a_store_file_can_state_that_its_commands_use_the_running_nodes() {
     let node = TcpListener::bind("127.0.0.1:0").unwrap();
     for (statement, code) in [("", 3), ("assume_contact = true", 0)] {
         let dir = TestDir::new();
-        dir.write("store.toml", format!("nodes = ['{}']\n{statement}", node.local_addr().unwrap()));
+        dir.write(
+            "store.toml",
+            format!("nodes = ['{}']\ndisposable = true\n{statement}", node.local_addr().unwrap()),
+        );
         let words = "test --store store.toml --time-limit 1s --rate 2 -- true";
         let text = if code == 0 { "VALID" } else { "add `assume_contact = true`" };
         assert_outcome(&dir.rashomon(&Vec::from_iter(words.split(' '))), code, text);

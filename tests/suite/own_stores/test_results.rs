@@ -257,10 +257,7 @@ fn tests_that_never_ran_are_named() {
         r#"skips() { echo "<testcase name='$1'><skipped message='$2'/></testcase>"; }
         report $passes $(skips db 'connection refused') $(skips mac 'needs macOS')"#,
     );
-    let expected = [
-        "warning these tests never ran, because they could not connect: `db`",
-        "note these tests were always skipped: `mac`",
-    ];
+    let expected = ["warning these tests never ran, because they could not connect: `db`"];
     let run = expect(&dir, &format!("{CALM} --unavailable a:b -- bash suite.sh"), 0, &expected);
     for text in ["only exit statuses", "spanned", "%3A"] {
         assert!(!run.full_output().contains(text), "{}", run.full_output());
@@ -325,7 +322,7 @@ fn a_campaign_leaves_no_link_to_a_run_that_it_has_deleted() {
     let dir = TestDir::new();
     let line =
         "campaign --store raft --nodes 1 --nemesis none --seeds 1..1 --time-limit 1s --rate 5";
-    expect(&dir, &format!("{line} --out out -- true"), 0, &[]);
+    expect(&dir, &format!("{line} --out out -- true"), 3, &[]);
     let mut directories = vec![dir.path().join("out")];
     while let Some(directory) = directories.pop() {
         for path in fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path()) {

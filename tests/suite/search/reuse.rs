@@ -150,7 +150,10 @@ fn a_changed_input_is_tested_again_and_cannot_be_merged() {
 #[test]
 fn a_run_is_reused_only_if_its_build_is_identified() {
     let node = TcpListener::bind("127.0.0.1:0").unwrap();
-    let store = format!("nodes = ['{}']\nassume_contact = true\n", node.local_addr().unwrap());
+    let store = format!(
+        "nodes = ['{}']\ndisposable = true\nassume_contact = true\n",
+        node.local_addr().unwrap()
+    );
     // Each step has the store's build, the options, and the number of runs that are logged after it.
     let check = |version: &str, steps: &[(&str, &str, usize)]| {
         let dir = TestDir::new();
@@ -168,6 +171,7 @@ fn a_run_is_reused_only_if_its_build_is_identified() {
     thread::scope(|scope| {
         scope.spawn(|| check("", &[("a", "--seed 1", 1), ("a", "--seed 1", 2)]));
         scope.spawn(|| check("", &[("a", first, 1), ("a", second, 2)]));
+        scope.spawn(|| check("", &[("a", "--seed 1", 1), ("b", "--seeds 1..2", 3)]));
         let steps = [("a", "--seed 1", 1), ("a", "--seed 1", 1), ("b", "--seed 1", 2)];
         check("version = 'cat buil?'", &steps);
     });

@@ -163,7 +163,7 @@ fn random_faults_do_not_say_each_time_that_a_store_has_no_leader() {
 #[test]
 fn a_built_in_store_without_a_leader_gets_no_advice_about_store_files() {
     let run =
-        TestDir::new().rashomon(&words("test --sim --seed 1 --time-limit 3s --store eventual"));
+        TestDir::new().rashomon(&words("test --sim --seed 1 --time-limit 3s --store eventual -v"));
     assert!(run.stdout.contains("aimed at the leader"), "{}", run.full_output());
     assert!(!run.stdout.contains("[leader]"), "{}", run.full_output());
 }

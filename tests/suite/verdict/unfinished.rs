@@ -22,7 +22,7 @@ fn cut_log(command: &str) {
     let dir = TestDir::new();
     let run = dir.rashomon(&words(&format!("{command} --out out")));
     assert_eq!(run.code(), Some(0), "{}", run.full_output());
-    // The summary is written last.
+    // The summary is written last, and appears whole or not at all.
     fs::remove_file(dir.path().join("out/summary.json")).unwrap();
     let log = fs::read(dir.path().join("out/runs.jsonl")).unwrap();
     let mut rng = ChaCha8Rng::seed_from_u64(1);
@@ -43,7 +43,7 @@ fn a_campaign_has_no_verdict_wherever_its_log_is_cut() {
 
 #[test]
 fn a_hunt_has_no_verdict_wherever_its_log_is_cut() {
-    cut_log("hunt --sim --seed 1 --workload register --nemesis kill --time-budget 2s --jobs 1");
+    cut_log("hunt --sim --seed 1 --workload register --nemesis kill --time-budget 2s");
 }
 
 #[test]

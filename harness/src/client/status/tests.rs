@@ -73,8 +73,8 @@ async fn a_failed_recovery_has_the_node_s_reason_and_missing_data_comes_first() 
         ("Lfe", "n3 does not serve: it knows of no leader", "node-unavailable"),
         (".em", "n3 no longer has the stream", "data-missing"),
         ("mmm", "n1 no longer has the stream", "data-missing"),
-        ("Lfm", "n3 no longer has the stream, but n1 still has it", "nodes-disagree"),
-        (".mf", "n2 no longer has the stream, but n3 still has it", "nodes-disagree"),
+        ("Lfm", "n3 no longer has the stream, but n1 still has it", "replica-lost"),
+        (".mf", "n2 no longer has the stream, but n3 still has it", "replica-lost"),
     ] {
         let (handle, all) = cluster("leader", nodes);
         let unsettled = handle.settled(&all, &BTreeSet::new()).await.unwrap_err();

@@ -78,7 +78,7 @@ impl EffectiveFault {
         effective().map(describe).collect()
     }
 
-    fn hit_any(&self, nodes: &BTreeSet<Node>) -> bool {
+    pub(super) fn hit_any(&self, nodes: &BTreeSet<Node>) -> bool {
         self.nodes.as_ref().map_or(!nodes.is_empty(), |hit| !hit.is_disjoint(nodes))
     }
 }
@@ -114,10 +114,15 @@ impl MissingContact {
                  $RASHOMON_NODES ({}), or to a Compose file's published port on localhost",
                 environment.addresses.join(",")
             ),
+            MissingContact::Unseen if environment.embedded.is_some() => format!(
+                "no command was seen to record an operation or evaluate an assertion, and it cannot \
+                 be seen here whether one {contact}, so perhaps nothing was tested"
+            ),
             MissingContact::Unseen => format!(
                 "no command was seen to connect to an address in $RASHOMON_NODES ({}), record an \
                  operation or evaluate an assertion, so perhaps nothing was tested; if the commands \
-                 reach the store in another way, add `assume_contact = true` to the store file",
+                 reach the store in another way, add `assume_contact = true` to the store file, or \
+                 let them evaluate an assertion",
                 environment.addresses.join(",")
             ),
             MissingContact::WithFaultedNodes(nodes) => format!(

@@ -60,7 +60,7 @@ impl CommandGaps {
     pub(super) fn warnings(&self) -> Vec<Note> {
         let unreachable = list(&(&self.unreachable_tests - &self.run_tests)).map(|names| {
             let text = format!("these tests never ran, because they could not connect: {names}");
-            Note::new(NoteKind::SkippedTests, text).named("unreachable")
+            Note::new(NoteKind::SkippedTests, text).about("unreachable")
         });
         let usual_error = self.usual_error.as_ref().map(|text| Note::setup("usual-error", text));
         let junit_advice = self.junit_advice.as_ref().map(|text| Note::setup("junit", text));

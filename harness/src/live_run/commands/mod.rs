@@ -427,7 +427,10 @@ impl<'a> CommandWorkload<'a> {
         let faults = effective_faults(journal);
         let mut missing_evidence = Vec::from_iter(self.missing_evidence(&faults));
         if !self.commands.is_empty() {
-            let missing = match self.contact.is_observed() || has_contact {
+            // A command that runs inside a faulted service has reached it.
+            let hosts = self.commands.iter().filter_map(|command| command.node).collect();
+            let is_inside_store = faults.iter().any(|fault| fault.hit_any(&hosts));
+            let missing = match self.contact.is_observed() || has_contact || is_inside_store {
                 true => self.contact.missing(&faults, self.recovered),
                 false => Some(MissingContact::Unseen),
             };
@@ -454,12 +457,13 @@ impl<'a> CommandWorkload<'a> {
         }
         if self.has_skipped_finally {
             let text = "the `finally_` commands did not run, because a command was killed";
-            if of_kind(&self.commands, CommandKind::Eventually).is_empty() {
+            let checks = [CommandKind::Eventually, CommandKind::Anytime];
+            if checks.into_iter().all(|kind| of_kind(&self.commands, kind).is_empty()) {
                 let message = format!("{text}; use `eventually_` to check after a kill");
                 missing_evidence
                     .push(Finding::new(FindingKind::NoReads, message).named("no-check"));
             } else {
-                notes.push(Note::new(NoteKind::SkippedTests, text).named("finally"));
+                notes.push(Note::new(NoteKind::SkippedTests, text).about("finally"));
             }
         }
         notes.extend(self.pool.results.gaps.never_run_note());

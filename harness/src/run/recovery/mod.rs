@@ -425,11 +425,7 @@ impl Run {
             self.on_members_restored(None);
         } else if has_recovery_timed_out {
             let why = "the cluster's membership could not be restored".into();
-            self.on_members_restored(Some(Unsettled {
-                kind: Obstacle::Disagreement,
-                why,
-                state: 0,
-            }));
+            self.on_members_restored(Some(Unsettled { kind: Obstacle::Membership, why, state: 0 }));
         } else if self.faults.has_no_pending_requests() {
             if has_paused { self.restore_membership() } else { self.pause_for(POLL_INTERVAL) }
         }

@@ -174,7 +174,9 @@ fn every_store_fails_over_or_the_run_says_that_it_did_not() {
                     assert_eq!(cluster.failovers > 0, election_ms <= 9_000, "{case}");
                     assert_eq!(warning.is_some(), cluster.failovers == 0, "{case}");
                 }
-                assert!(warning.is_none_or(|text| text.contains("--time-limit 60s:")), "{case}");
+                // Without a known leader, a longer run may not help.
+                let advises = |text: String| text.contains("--time-limit 60s:");
+                assert!(!reports_leader || warning.is_none_or(advises), "{case}");
                 assert!(faults.len() >= if cluster.failovers == 0 { 3 } else { 2 }, "{case}");
             }
         }

@@ -14,12 +14,14 @@ use crate::plan::Plan;
 use crate::run::tests::driver::drive;
 use crate::system::Unsettled;
 use crate::system::cluster_state::Survivors;
+use crate::system::obstacle::Obstacle;
 use crate::system::profile::Profile;
 use FindingKind::{Interrupted, Undecided};
 
 const WORKLOAD_END: u64 = 2_000 * MS;
 const GIVE_UP: u64 = WORKLOAD_END + 3_000 * MS;
 const NEVER: u64 = u64::MAX;
+const MISSING_TABLE: &str = "n1 no longer has the table";
 
 struct Crashed {
     /// The time from which n2 and n3 must have every write.
@@ -38,6 +40,9 @@ impl ClusterBehaviour for Crashed {
     fn settled(&mut self, _: u64) -> Result<(), Unsettled> {
         match self.reason {
             "" => Ok(()),
+            why @ MISSING_TABLE => {
+                Err(Unsettled { kind: Obstacle::DataLost, why: why.into(), state: 0 })
+            }
             why => Err(Unsettled { why: why.into(), state: 0, ..Unsettled::default() }),
         }
     }
@@ -109,7 +114,7 @@ fn a_run_can_stop_waiting_at_any_moment() {
 #[test]
 fn a_failed_final_read_is_explained_by_missing_data_or_a_fatal_error() {
     for (reason, expected) in [
-        ("n1 no longer has the table", "n1 no longer has the table"),
+        (MISSING_TABLE, MISSING_TABLE),
         ("n1 exited: panic: x\npanic: x", "n1 exited: panic: x\npanic: x"),
         ("n1 does not answer", "read x0 fails at n1: refused"),
     ] {

@@ -122,12 +122,12 @@ pub(super) struct PlanFile {
 
 impl PlanFile {
     /// Returns the file for `plan`, whose parts have the `current` bases, in a directory that has had
-    /// the `earlier` ones. This shard could reuse runs of the `reusable` cells.
+    /// the `earlier` ones. This command would build on earlier runs of the `resumed` cells.
     pub(super) fn new(
         plan: &Plan,
         mut current: Vec<Basis>,
         mut earlier: Vec<Basis>,
-        reusable: &BTreeSet<&Cell>,
+        resumed: &BTreeSet<&Cell>,
     ) -> Self {
         for basis in &mut current {
             // A resumed hunt always makes new runs, and may never repeat an earlier finding. So it
@@ -136,7 +136,7 @@ impl PlanFile {
                 let is_adopted = old.inputs.is_empty() && old.part.cell.is_hunt();
                 // Shards that share the directory keep one basis, until one of them comes again.
                 let is_identified = !basis.has_unseen_inputs
-                    || old.superseded.is_none() && !reusable.contains(&old.part.cell);
+                    || old.superseded.is_none() && !resumed.contains(&old.part.cell);
                 old.part == basis.part
                     && (old.inputs == basis.inputs && is_identified || is_adopted)
             };

@@ -141,8 +141,12 @@ impl Log {
         truncate_torn_line(&mut file).map_err(io_error(&path))?;
         let earlier = stored.as_ref().map_or(Vec::new(), |stored| stored.bases.clone());
         let records: Vec<Record> = if has_plan { current_lines(directory)? } else { Vec::new() };
-        let reusable = runs_of_shard(plan, shard, &records).into_iter().map(|run| &run.cell);
-        let plan_file = PlanFile::new(plan, bases, earlier, &reusable.collect());
+        // Only another shard of the same plan may continue with a build that cannot be identified.
+        let resumed = match stored.as_ref().is_some_and(|stored| stored.plan == *plan) {
+            true => runs_of_shard(plan, shard, &records).into_iter().map(|run| &run.cell).collect(),
+            false => records.iter().map(|run| &run.cell).collect(),
+        };
+        let plan_file = PlanFile::new(plan, bases, earlier, &resumed);
         // This shard is about to get new records, and no shard has completed other parts or inputs.
         let has_changed = stored.is_some_and(|stored| {
             (&stored.bases, &stored.plan.parts) != (&plan_file.bases, &plan.parts)

@@ -188,8 +188,8 @@ fn a_line_in_two_of_many_failing_runs_is_chance() {
 #[test]
 fn two_crashes_in_one_run_are_two_findings_and_data_loss_ranks_first() {
     let lines = [
-        run(1, &[SYMPTOMS[8], SYMPTOMS[9], "outage"], ""),
-        run(2, &[SYMPTOMS[9], "lost", "stale"], "kill"),
+        run(1, &[SYMPTOMS[9], SYMPTOMS[10], "outage"], ""),
+        run(2, &[SYMPTOMS[10], "lost", "stale"], "kill"),
     ];
     let found = groups(&lines);
     let titles = Vec::from_iter(found.iter().map(|it| it.identity.title(None)));
@@ -203,7 +203,7 @@ fn two_crashes_in_one_run_are_two_findings_and_data_loss_ranks_first() {
 #[test]
 fn an_anomaly_that_also_occurs_alone_does_not_name_a_crash() {
     for (anomaly, crash) in
-        SYMPTOMS[2..7].iter().flat_map(|it| [(*it, SYMPTOMS[8]), (*it, SYMPTOMS[10])])
+        SYMPTOMS[2..7].iter().flat_map(|it| [(*it, SYMPTOMS[9]), (*it, SYMPTOMS[11])])
     {
         let lines = [
             run(1, &[crash], "kill"),
@@ -368,7 +368,8 @@ fn the_printed_entry_matches_its_finding_and_hides_no_other_violation() {
             let alone = waived(&entry, run(2, &[other], "kill")).record;
             assert_eq!(alone.kind, Some(violation(other).signature), "{entry} hides {other}");
             let is_consequence = known == "lost" && ["stale", "skew"].contains(&other)
-                || violation(known).severity == Severity::Crash && other == "outage";
+                || violation(known).severity == Severity::Crash
+                    && ["outage", "disagreement"].contains(&other);
             let both = waived(&entry, run(2, &[known, other], "kill")).record;
             assert_eq!(both.ending == Ending::Valid, is_consequence, "{entry} with {other}");
         }
@@ -500,7 +501,8 @@ fn a_documented_weakness_waives_only_its_symptom_after_its_trigger() {
         {
             let Line { mut record, evidence } = run(1, &[symptom], &format!("{fault} {event}"));
             evidence.unwrap().waive_documented(&directory, &mut record);
-            let expected = fault == needed && (symptom == *own || trigger == Trigger::PowerLoss);
+            let is_own = symptom == *own || (*own, symptom) == ("outage", "disagreement");
+            let expected = fault == needed && (is_own || trigger == Trigger::PowerLoss);
             assert_eq!(record.ending == Ending::Valid, expected, "{caveat:?}, {symptom}, {fault}");
         }
     }

@@ -36,7 +36,7 @@ pub(super) fn store_file_rules() -> Rules {
 /// Returns the rules of a store file into which the declaration in `finding` was pasted.
 pub(super) fn declared_in(finding: &Finding) -> Rules {
     let mut file: BTreeMap<String, Vec<ExpectedExit>> =
-        toml::from_str(finding.details.last().unwrap()).unwrap();
+        toml::from_str(finding.declaration.as_ref().unwrap()).unwrap();
     Rules { expected_exits: file.remove("expected_exits").unwrap(), ..store_file_rules() }
 }
 

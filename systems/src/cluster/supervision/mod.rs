@@ -250,7 +250,7 @@ impl NodeSupervisors {
                 "the schedule has no power loss"
             };
             let text = format!("`track first-start` had no effect, because {reason}");
-            remarks.notes.push(Note::new(NoteKind::UnusedFaults, text).named("first-start"));
+            remarks.notes.push(Note::new(NoteKind::UnusedFaults, text).about("first-start"));
         }
         if !remarks.notes.is_empty() {
             // An error is ignored, as in `save_reached_crash_points`.

@@ -23,7 +23,7 @@ use crate::store_file::nodes::steps::PROBE_TIMEOUT;
 /// Bounds of the time for which a dependency is awaited. Within them, its health check decides.
 const DEPENDENCY_TIMEOUT: (Duration, Duration) =
     (Duration::from_secs(60), Duration::from_secs(600));
-/// Time for which the workload waits for health checks and setup services on which no service
+/// Least time for which the workload waits for a health check or a setup service on which no service
 /// depends. Compose does not wait for them at all.
 const OPTIONAL_TIMEOUT: Duration = Duration::from_secs(60);
 /// Docker's timeout for a health check that sets none.
@@ -136,7 +136,6 @@ impl StoreFileCluster {
     async fn wait_for_optional_conditions(&self) -> Result<(), SystemError> {
         // The store file's own steps may be what makes a service healthy.
         let awaits_health = self.file.ready.is_none() && self.file.setup.is_empty();
-        let deadline = Instant::now() + OPTIONAL_TIMEOUT;
         for (node, service) in self.file.topology.containers() {
             let description = self.file.topology.node(node);
             let is_in_use = description.serves_clients || description.takes_faults;
@@ -145,6 +144,9 @@ impl StoreFileCluster {
                 false if awaits_health && is_in_use => Condition::Healthy,
                 false => continue,
             };
+            let patience = service.health_patience.unwrap_or_default();
+            let deadline =
+                Instant::now() + patience.min(DEPENDENCY_TIMEOUT.1).max(OPTIONAL_TIMEOUT);
             let mut outcome = self.wait_until((node, service), condition, deadline).await;
             // Nothing else waits for this service, and a fault must not interrupt its first start.
             if outcome.is_ok() && description.has_unknown_port {
@@ -154,7 +156,7 @@ impl StoreFileCluster {
             if let Err(why) = outcome {
                 let remedy = match service.is_setup {
                     true => {
-                        "; if it is meant to keep running, leave it out of `setup` in `[services]`"
+                        "; if it is meant to keep running, list the real setup services, or none, as `setup = []` in `[services]`"
                     }
                     false => "",
                 };

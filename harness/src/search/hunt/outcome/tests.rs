@@ -78,7 +78,7 @@ fn each_fault_is_attributed_to_its_own_step() {
         let asked = if schedule.directive(index).is_some() { text } else { step.fault.to_string() };
         serde_json::from_value(serde_json::json!({
             "id": index, "kind": kind, "asked": asked, "done": "", "sentence": "",
-            "from_ns": step.at.as_nanos() as u64, "took_effect": true, "observed": "stack: f",
+            "from_ns": step.at.as_nanos() as u64, "took_effect": true, "observed": "", "observation": { "stack": ["f"] },
         }))
         .unwrap()
     };
@@ -86,8 +86,7 @@ fn each_fault_is_attributed_to_its_own_step() {
     assert_eq!(Effects::of(&steps, &plan, &faults).effective, [0, 1, 2, 3, 4, 5, 6]);
     for index in [0, 1, 3, 4, 5, 6] {
         assert_eq!(Effects::of(&steps, &plan, &faults[index..=index]).effective, [index]);
-        let idle =
-            FaultSpan { took_effect: false, observed: String::new(), ..faults[index].clone() };
+        let idle = FaultSpan { took_effect: false, observation: None, ..faults[index].clone() };
         assert!(Effects::of(&steps, &plan, &[idle]).effective.is_empty());
     }
 }
@@ -112,7 +111,7 @@ fn equal_cycles_get_their_own_faults_whichever_crash_points_were_reached() {
             for (kind, asked) in records {
                 faults.push(serde_json::from_value(serde_json::json!({
                     "id": faults.len(), "kind": kind, "asked": asked, "done": format!("{kind} n1"), "sentence": "",
-                    "from_ns": 10 * cycle, "to_ns": 10 * cycle + 5, "took_effect": true, "observed": "stack: f",
+                    "from_ns": 10 * cycle, "to_ns": 10 * cycle + 5, "took_effect": true, "observed": "", "observation": { "stack": ["f"] },
                 })).unwrap());
             }
             expected.push(4 * cycle + if is_reached { 0 } else { 2 });
