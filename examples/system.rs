@@ -123,8 +123,9 @@ impl Store {
             ("read", _) => return Outcome::Ok(found),
             ("write", _) => data.insert(key, operation.value.clone()),
             ("cas", Some((old, new))) if *old == found => data.insert(key, new.clone()),
+            ("cas", _) => return Outcome::Mismatch { found: Some(found) },
             // `Fail` means that the operation definitely did not take effect.
-            (f, _) => return Outcome::Fail(format!("{f} rejected: the value is {found}")),
+            (f, _) => return Outcome::Fail(format!("there is no operation `{f}`")),
         };
         Outcome::Ok(operation.value.clone())
     }

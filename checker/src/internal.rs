@@ -18,6 +18,7 @@ pub mod history {
     pub mod event { pub use crate::history::event::*; }
     pub mod formats { pub use crate::history::formats::*; }
     pub mod loading { pub use crate::history::loading::*; }
+    pub mod mismatch { pub use crate::history::mismatch::*; }
     pub mod operation { pub use crate::history::operation::*; }
     pub mod pairing { pub use crate::history::pairing::*; }
     pub mod read { pub use crate::history::read::*; }

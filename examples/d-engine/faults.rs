@@ -66,7 +66,7 @@ impl<const STALE: bool> Engine<STALE> {
         }
         if let Some((old, new)) = operation.expected_and_new() {
             if !client.compare_and_swap(key, Some(old.to_string()), new.to_string()).await? {
-                return Ok(Attempt::Refused("value mismatch".into()));
+                return Ok(Attempt::Mismatch { found: None });
             }
         } else {
             client.put(key, operation.value.to_string()).await?;

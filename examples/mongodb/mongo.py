@@ -20,7 +20,7 @@ def perform(f: str, key: str, value: Any) -> dict[str, Any]:
         return {"type": "ok", "value": (mongo.test.docs.find_one({"_id": key}) or {}).get("v")}
     query, new = ({"_id": key, "v": value[0]}, value[1]) if f == "cas" else ({"_id": key}, value)
     result = mongo.test.docs.update_one(query, {"$push" if f == "add" else "$set": {"v": new}}, upsert=f != "cas")
-    return {"type": "fail" if f == "cas" and not result.matched_count else "ok"}
+    return {"type": "mismatch" if f == "cas" and not result.matched_count else "ok"}
 
 for operation in map(json.loads, sys.stdin):
     try:

@@ -16,7 +16,7 @@ async function perform({ f, key, value }) {
   const [status, body] = await send(method, key, value); // For a cas, the value is [old, new].
   if (status === 200) return { type: "ok", value: f === "read" ? JSON.parse(body) : value };
   if (f === "read" && status === 404) return { type: "ok", value: null };
-  if (f === "cas" && status === 409) return { type: "fail", error: "another value" }; // Definitely had no effect.
+  if (f === "cas" && status === 409) return { type: "mismatch" }; // The key had another value.
   // If your store sends 301 or 302 only without applying a write, they mean `elsewhere` for writes too.
   const redirects = f === "read" ? [301, 302, 307, 308] : [307, 308];
   if (redirects.includes(status)) return { type: "elsewhere", error: `status ${status}` };

@@ -19,7 +19,6 @@ pub mod logs { pub use crate::logs::*; }
 pub mod migrate { pub use crate::migrate::*; }
 pub mod operation {
     pub mod functions { pub use crate::operation::functions::*; }
-    pub mod mismatch { pub use crate::operation::mismatch::*; }
     pub mod transaction { pub use crate::operation::transaction::*; }
 }
 pub mod plan {

@@ -9,6 +9,7 @@
 use std::time::Duration;
 
 use rashomon_checker::history::Value;
+use rashomon_checker::internal::history::mismatch;
 use rashomon_nemesis::Node;
 
 use crate::operation::{Answer, Outcome};
@@ -27,8 +28,14 @@ pub enum Attempt {
     /// The operation has taken effect, exactly once. This is the value that it read or, for an update,
     /// the operation's own `value`.
     Done(Value),
-    /// The operation has not taken effect and never will, for this reason. An example is a
-    /// compare-and-set that found another value. It is recorded as failed, and is not retried.
+    /// A compare-and-set found another value than it expected, and so has not taken effect. It is
+    /// checked like a read, so return [`Refused`](Self::Refused) if the cause may be contention.
+    Mismatch {
+        /// That value, if the store reports it.
+        found: Option<Value>,
+    },
+    /// The operation has not taken effect and never will, for this reason. It is recorded as failed,
+    /// and is not retried.
     Refused(String),
     /// This attempt has not taken effect and never will, so the client sends the operation to another
     /// node. A node that has already proposed or forwarded it must not return this.
@@ -120,6 +127,13 @@ impl RetryState {
             matches!(&attempt, Attempt::Elsewhere { why, .. } if !why.starts_with(NO_CONNECTION));
         let reason = match attempt {
             Attempt::Done(value) => return self.finish_with_outcome(Outcome::Ok(value)),
+            Attempt::Mismatch { found } if self.indeterminate_error.is_none() => {
+                return self.finish_with_outcome(Outcome::Mismatch { found });
+            }
+            // The retry may have found the value that an earlier attempt wrote.
+            Attempt::Mismatch { found } => {
+                return self.after(Attempt::Refused(mismatch::error_code(found.as_ref())), left);
+            }
             Attempt::Refused(why) => {
                 let outcome = match &self.indeterminate_error {
                     Some(earlier) if !self.is_read && !self.rejections_are_final => {
@@ -248,6 +262,21 @@ mod tests {
         assert_eq!(reject(new(false).rejections_per_attempt(), not_leader_reply(None)), fail);
         assert_eq!(reject(new(true).rejections_per_attempt(), timeout()), fail);
         assert_eq!(reject(new(false), timeout()), fail);
+    }
+
+    #[test]
+    fn a_mismatch_is_checked_only_if_no_earlier_attempt_can_have_taken_effect() {
+        let new = || RetryState::new(Node(1), 3, false);
+        for retry in [new(), new().rejections_per_attempt()] {
+            for (first, is_checked) in
+                [(not_leader_reply(None), true), (Attempt::Unsure("timeout".into()), false)]
+            {
+                let mut retry = retry.clone();
+                retry.after(first, AMPLE_TIME);
+                let end = final_outcome(retry.after(Attempt::Mismatch { found: None }, AMPLE_TIME));
+                assert_eq!(end == Outcome::Mismatch { found: None }, is_checked, "{end:?}");
+            }
+        }
     }
 
     #[test]

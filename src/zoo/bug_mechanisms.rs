@@ -28,7 +28,7 @@ lease: lease-unprotected lease-forgotten transfer-keeps-lease lease-from-check
 membership: early-reconfiguration two-changes-at-once removed-leader-leads learner-counts
 membership: config-not-in-snapshot no-rescan one-step-change non-member-counted old-state-kept
 membership: first-page-listed
-unconfirmed-read: stale-read old-round-read snapshot-unasked round-joined
+unconfirmed-read: stale-read old-round-read snapshot-unasked round-joined cas-refused-early
 follower-read: follower-read
 dirty-read: dirty-read dirty-snapshot
 new-leader-read: read-before-noop

@@ -15,6 +15,7 @@ use rustc_hash::{FxBuildHasher, FxHashMap};
 
 use super::guarantee::Guarantee;
 use super::options::Options;
+use crate::history::mismatch;
 use crate::history::operation::{self, History, OpId, Operation, Outcome};
 use crate::history::value::Value;
 use crate::history::value::intern::ValueId;
@@ -25,10 +26,6 @@ use crate::model::objects::kv::found_nothing;
 /// healed and all clients have finished. A non-client process, such as the nemesis, records this
 /// event.
 pub const FINAL_READS: &str = operation::FINAL_READS;
-
-/// Prefix of the error of a compare-and-set that found an unexpected value. The actual value
-/// follows the prefix, and counts as observed by the client.
-pub const MISMATCH: &str = "mismatch: the value was ";
 
 /// The operations of a history grouped by key, with the keys in order of first use.
 #[derive(Debug)]
@@ -489,7 +486,7 @@ fn means_absent(history: &History, options: &Options, value: ValueId) -> bool {
 /// Returns the value that a failed compare-and-set found, if its error reports one.
 fn value_found_by_failed_cas(history: &History, operation: Operation<'_>) -> Option<ValueId> {
     let error = operation.error()?;
-    match error.as_text()?.strip_prefix(MISMATCH)? {
+    match mismatch::found_value(error.as_text()?)? {
         "null" | "nil" => Some(ValueId::NIL),
         found => history.values().find(&Value::Int(found.parse().ok()?)),
     }

@@ -10,6 +10,7 @@ mod event_columns;
 pub(crate) mod formats;
 pub(crate) mod key_shard;
 pub(crate) mod loading;
+pub(crate) mod mismatch;
 pub(crate) mod operation;
 pub(crate) mod outline;
 pub(crate) mod pairing;

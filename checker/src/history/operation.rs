@@ -422,6 +422,11 @@ impl<'a> Operation<'a> {
         self.history.columns.outcome[self.row_index()]
     }
 
+    /// Returns whether this is a compare-and-set that found another value, and so only read.
+    pub fn is_mismatch(self) -> bool {
+        self.f() == "cas" && self.outcome() == Outcome::Ok && self.output() == Value::Bool(false)
+    }
+
     /// Returns the position of the invocation in the history's real-time order.
     pub fn call(self) -> u32 {
         self.history.columns.call[self.row_index()]

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::finding::{Finding, FindingKind};
 use crate::consistency::objects::FINAL_READS;
 use crate::history::event::{Event, EventType, Process};
+use crate::history::mismatch;
 use crate::history::operation::{History, Outcome};
 use crate::history::value::Value;
 
@@ -31,6 +32,31 @@ struct Counts {
     /// Number of occurrences of each error. Kept only while no operation has succeeded.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     errors: BTreeMap<String, u64>,
+    #[serde(default, skip_serializing_if = "Refusals::is_empty")]
+    refusals: Refusals,
+}
+
+/// The compare-and-sets that did not take effect.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Refusals {
+    /// Those that returned `false`, and so are checked.
+    checked: u64,
+    /// Those that failed.
+    failed: u64,
+    /// Those of the failed ones whose error says that the key had another value.
+    another_value: u64,
+}
+
+impl Refusals {
+    fn is_empty(&self) -> bool {
+        *self == Refusals::default()
+    }
+
+    fn record_failure(&mut self, error: Option<&Value>) {
+        let text = error.and_then(Value::as_text);
+        self.failed += 1;
+        self.another_value += u64::from(text.is_some_and(mismatch::is_error_code));
+    }
 }
 
 impl Counts {
@@ -65,6 +91,10 @@ impl Outcomes {
         for operation in history.working_operations() {
             let counts = &mut counts[operation.function_id()];
             counts.tried += 1;
+            counts.refusals.checked += u64::from(operation.is_mismatch());
+            if operation.outcome() == Outcome::Fail && operation.f() == "cas" {
+                counts.refusals.record_failure(operation.error().as_ref());
+            }
             match operation.outcome() {
                 Outcome::Ok => counts.record_successes(1),
                 Outcome::Fail | Outcome::Info => counts.record_failure(|| operation.error()),
@@ -76,11 +106,24 @@ impl Outcomes {
 
     /// Adds the counts for other operations of the same history.
     pub(crate) fn merge(&mut self, other: Outcomes) {
-        for (f, Counts { tried, ok, errors }) in other.0 {
+        for (f, Counts { tried, ok, errors, refusals }) in other.0 {
             let counts = self.0.entry(f).or_default();
             counts.tried += tried;
             errors.into_iter().for_each(|(error, times)| counts.add_error(error, times));
             counts.record_successes(ok);
+            counts.refusals.checked += refusals.checked;
+            counts.refusals.failed += refusals.failed;
+            counts.refusals.another_value += refusals.another_value;
+        }
+    }
+
+    /// Returns the number of compare-and-sets that may have found another value, but are recorded as
+    /// failed. If a client records some as `false`, its other errors have other causes.
+    pub fn unchecked_refusals(&self) -> u64 {
+        match self.0.get("cas").map(|counts| counts.refusals) {
+            Some(Refusals { checked: 0, failed, .. }) => failed,
+            Some(refusals) => refusals.another_value,
+            None => 0,
         }
     }
 
@@ -116,6 +159,11 @@ fn most_common_error<'a>(counts: impl IntoIterator<Item = &'a Counts>) -> String
     }
 }
 
+/// Returns the clause about this many [unchecked refusals](Outcomes::unchecked_refusals), if any.
+pub fn describe_unchecked_refusals(count: u64) -> Option<String> {
+    (count > 0).then(|| format!("{count} refused cas not checked"))
+}
+
 /// Counts [`Outcomes`] event by event, for a history that is not kept in memory.
 #[derive(Clone, Debug, Default)]
 pub struct OutcomeCounter {
@@ -141,7 +189,15 @@ impl OutcomeCounter {
             return false;
         }
         let Some(f) = self.pending.remove(&process) else { return false };
+        let is_cas = &*f == "cas";
         let counts = self.outcomes.0.entry(f).or_default();
+        match event.kind {
+            EventType::Ok if is_cas && event.value == Value::Bool(false) => {
+                counts.refusals.checked += 1;
+            }
+            EventType::Fail if is_cas => counts.refusals.record_failure(event.error.as_ref()),
+            _ => {}
+        }
         match event.kind {
             EventType::Ok => counts.record_successes(1),
             _ => counts.record_failure(|| event.error.clone()),

@@ -14,7 +14,6 @@ use rashomon_checker::consistency::{Clocks, Guarantee};
 use rashomon_checker::history::Value;
 use rashomon_checker::internal::consistency::check::check;
 use rashomon_checker::internal::consistency::hierarchy::Anomaly;
-use rashomon_checker::internal::consistency::objects::MISMATCH;
 use rashomon_checker::internal::consistency::options::Options;
 use rashomon_checker::internal::consistency::result::GuaranteeResult;
 use rashomon_checker::internal::history::event::EventType;
@@ -66,7 +65,7 @@ pub(crate) fn parse(text: &str) -> (Vec<Op>, Option<u64>) {
             _ => EventType::Ok,
         };
         let error = match outcome {
-            ["found", found] => Some(format!("{MISMATCH}{found}")),
+            ["found", found] => Some(format!("mismatch: the value was {found}")),
             _ => None,
         };
         let (input, output) = match f {

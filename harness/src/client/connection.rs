@@ -47,6 +47,12 @@ pub trait Connection: Send {
         self.wrapped().map_or(SessionKind::Portable, |wrapped| wrapped.session(endpoint))
     }
 
+    /// Returns whether a compare-and-set may compare versions. A mismatch without a value then shows
+    /// only that the key was written again.
+    fn compares_versions(&mut self) -> bool {
+        self.wrapped().is_some_and(|wrapped| wrapped.compares_versions())
+    }
+
     /// Returns the node that the last response redirected to, if the operation could not be resent
     /// there because it may have taken effect.
     fn take_redirect(&mut self) -> Option<Node> {

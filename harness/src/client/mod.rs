@@ -18,7 +18,7 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use rashomon_checker::internal::common::sort;
-use rashomon_checker::internal::consistency::objects::MISMATCH;
+use rashomon_checker::internal::history::mismatch::ANOTHER_VALUE;
 use rashomon_nemesis::Node;
 use tokio::time::Instant;
 
@@ -47,9 +47,10 @@ pub fn unknown_action(action: &str) -> String {
     format!("unknown action `{action}`")
 }
 
-/// Returns the outcome of a compare-and-set that failed without reporting the current value.
-pub fn cas_mismatch() -> Attempt {
-    Attempt::Refused(format!("{MISMATCH}another one"))
+/// Returns the outcome of a compare-and-set that the store has served and refused, perhaps only
+/// because of contention.
+pub fn unchecked_refusal() -> Attempt {
+    Attempt::Refused(ANOTHER_VALUE.into())
 }
 
 /// Returns the outcome of a request that got no response. If the request may have taken effect, the
@@ -329,6 +330,8 @@ pub struct ClusterHandle {
     /// Whether each client is assigned to the next node after every operation.
     rotates_home: bool,
     session_use: SessionUse,
+    /// Whether no value is written to a key twice, so that a new version means another value.
+    has_unique_values: bool,
 }
 
 impl ClusterHandle {
@@ -348,6 +351,7 @@ impl ClusterHandle {
             sticky: plan.client_links,
             rotates_home: plan.roam,
             session_use: SessionUse::of(plan),
+            has_unique_values: plan.has_unique_values(),
         }
     }
 

@@ -12,7 +12,9 @@ use rashomon_nemesis::Node;
 use tokio::time::Instant;
 
 use super::connection::{Connection, NO_VERSION, NODE_DOWN, SessionKind};
-use super::{ClusterHandle, Endpoint, TIMEOUT, endpoint_or_next, highest_node_number};
+use super::{
+    ClusterHandle, Endpoint, TIMEOUT, endpoint_or_next, highest_node_number, unchecked_refusal,
+};
 use crate::operation::{Answer, Operation, Outcome};
 use crate::plan::Plan;
 use crate::retry::{Attempt, NO_CONNECTION, Next, RETRY_DELAY, RetryState};
@@ -171,7 +173,13 @@ impl RetryingClient {
         let answer = loop {
             let endpoint = endpoint_or_next(&endpoints, retry.node);
             retry.node = endpoint.node;
-            let attempt = self.connection.send(endpoint, operation, remaining()).await;
+            let mut attempt = self.connection.send(endpoint, operation, remaining()).await;
+            if attempt == (Attempt::Mismatch { found: None })
+                && self.connection.compares_versions()
+                && !self.handle.has_unique_values
+            {
+                attempt = unchecked_refusal();
+            }
             let takes_detours = !self.handle.sticky && self.fails_over;
             if let Some(node) = self.connection.take_redirect().filter(|_| takes_detours) {
                 self.detour = Some((node, DETOUR_OPERATIONS));
@@ -384,6 +392,7 @@ mod tests {
             sticky: false,
             rotates_home,
             session_use,
+            has_unique_values: false,
         };
         RetryingClient::new(handle, Box::new(connection), Node(1), false)
     }
@@ -416,6 +425,37 @@ mod tests {
                 let has_failed = matches!(answer.outcome, Outcome::Fail(_));
                 assert!(operation == "read x" || has_failed == used.is_empty(), "{answer:?}");
             }
+        }
+    }
+
+    /// A connection that compares versions, and always reports this mismatch.
+    struct VersionedConnection(Attempt);
+
+    impl Connection for VersionedConnection {
+        fn send<'a>(
+            &'a mut self,
+            _: Endpoint,
+            _: &'a Operation,
+            _: Duration,
+        ) -> BoxFuture<'a, Attempt> {
+            Box::pin(async { self.0.clone() })
+        }
+
+        fn compares_versions(&mut self) -> bool {
+            true
+        }
+    }
+
+    #[tokio::test]
+    async fn a_mismatch_of_versions_is_checked_only_if_values_are_unique() {
+        for (found, has_unique_values, is_checked) in
+            [(None, true, true), (None, false, false), (Some(Value::Int(3)), false, true)]
+        {
+            let connection = VersionedConnection(Attempt::Mismatch { found });
+            let mut client = client(connection, SessionUse::Unused, false);
+            client.handle.has_unique_values = has_unique_values;
+            let outcome = client.perform(&"cas x 1 2".parse().unwrap()).await.outcome;
+            assert_eq!(matches!(outcome, Outcome::Mismatch { .. }), is_checked, "{outcome:?}");
         }
     }
 

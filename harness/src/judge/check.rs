@@ -259,6 +259,7 @@ pub(super) fn assemble_results(
     coverage.forget_transfers(&history, plan.time_limit());
     let findings = report.findings().clone();
     let unknown_leader = coverage::unknown_leader_message(plan, &coverage);
+    let unchecked_refusals = report.outcomes().unchecked_refusals();
     let mut results = Results {
         schema: Results::SCHEMA,
         verdict: findings.verdict(),
@@ -274,6 +275,7 @@ pub(super) fn assemble_results(
         notes: unknown_leader.map(|text| Note::new(NoteKind::Scope, text)).into_iter().collect(),
         coverage,
         functions,
+        unchecked_refusals,
         messages: Vec::new(),
         stopped_by: None,
         reproduce: plan.command(),

@@ -71,7 +71,8 @@ fn cutoff_for_counting_successes(plan: &Plan, faults: &[FaultSpan]) -> u64 {
 
 impl Evidence {
     pub(crate) fn add(&mut self, event: &Event) {
-        if self.counter.add(event) && !self.has_work_ended {
+        let is_mismatch = &*event.f == "cas" && event.value == Value::Bool(false);
+        if self.counter.add(event) && !is_mismatch && !self.has_work_ended {
             self.succeeded.record_success(&event.f, || event.value.clone(), event.time);
         } else if matches!(event.process, Process::Named(_)) {
             self.non_client_events.push(event.clone());
@@ -114,7 +115,7 @@ pub(super) fn findings(
     let mut succeeded = SuccessTimes::default();
     let deadline = cutoff_for_counting_successes(plan, faults);
     let is_in_time = |time: Option<u64>| time.is_none_or(|time| time < deadline);
-    let working = history.working_operations();
+    let working = history.working_operations().filter(|it| !it.is_mismatch());
     for operation in
         working.filter(|it| it.outcome() == Outcome::Ok && is_in_time(it.return_time()))
     {

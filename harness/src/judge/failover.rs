@@ -35,7 +35,9 @@ fn describe(failover: &Failover, names: &NodeNames) -> String {
 fn has_successful_write(plan: &Plan, history: &History) -> bool {
     history.working_operations().any(|operation| {
         let request = Operation::keyless(operation.f(), operation.input());
-        operation.outcome() == Outcome::Ok && !plan.workload.is_read(&request)
+        operation.outcome() == Outcome::Ok
+            && !operation.is_mismatch()
+            && !plan.workload.is_read(&request)
     })
 }
 

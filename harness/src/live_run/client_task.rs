@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use rashomon_checker::history::Value;
 use rashomon_checker::internal::common::text::truncate_after;
+use rashomon_checker::internal::history::mismatch;
 use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
@@ -12,7 +13,6 @@ use tokio::time::timeout;
 use super::client_problems::ClientProblems;
 use super::driver::{FindingLog, TaskResult};
 use super::live::{Tally, wait_until_set};
-use crate::operation::mismatch::is_mismatch;
 use crate::operation::{Answer, Operation, Outcome};
 use crate::run::clients::Worker;
 use crate::run::effects::Input;
@@ -101,9 +101,13 @@ impl ClientTask {
             Outcome::Ok(result) if !self.workload.accepts_result(operation, result) => {
                 self.record_damaged(operation, result, &answer);
             }
+            Outcome::Mismatch { .. } if operation.expected_and_new().is_none() => {
+                answer.outcome = Outcome::Fail(mismatch::ANOTHER_VALUE.into());
+                self.record_completion(operation, &mut answer);
+            }
             _ => self.record_completion(operation, &mut answer),
         }
-        let has_failed = !matches!(answer.outcome, Outcome::Ok(_));
+        let has_failed = matches!(answer.outcome, Outcome::Fail(_) | Outcome::Info(_));
         let problems = self.take_problems();
         self.problems.add(&self.worker, problems, has_failed);
         answer
@@ -137,7 +141,7 @@ impl ClientTask {
     fn record_completion(&mut self, operation: &Operation, answer: &mut Answer) {
         // The checker reads the value in a mismatch.
         if let Outcome::Fail(why) | Outcome::Info(why) = &mut answer.outcome
-            && !is_mismatch(why)
+            && !mismatch::is_error_code(why)
         {
             *why = redact(why);
         }

@@ -73,7 +73,7 @@ pub struct Tally {
 impl Tally {
     pub(crate) fn count_outcome(&self, outcome: &Outcome) {
         let count = match outcome {
-            Outcome::Ok(_) => &self.ok,
+            Outcome::Ok(_) | Outcome::Mismatch { .. } => &self.ok,
             Outcome::Fail(_) => &self.fail,
             Outcome::Info(_) => &self.info,
         };

@@ -15,7 +15,6 @@
 //! `[["r", "x0", null], ["append", "x1", 7]]`. Its result is the same list with what the reads saw.
 
 pub(crate) mod functions;
-pub(crate) mod mismatch;
 pub(crate) mod transaction;
 
 use std::fmt;
@@ -119,6 +118,11 @@ impl Operation {
 pub enum Outcome {
     /// The operation succeeded. Holds the result of a read, or the argument of any other operation.
     Ok(Value),
+    /// A compare-and-set found another value than it expected. It is checked like a read.
+    Mismatch {
+        /// That value, if the client knows it.
+        found: Option<Value>,
+    },
     /// The operation definitely did not take effect.
     Fail(String),
     /// The operation is indeterminate: it may have taken effect, or may still do so.

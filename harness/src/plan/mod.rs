@@ -128,6 +128,17 @@ impl Plan {
     /// Default memory limit of a live run, in MiB.
     pub(crate) const MEMORY_LIMIT_MIB: u32 = 8_192;
 
+    /// Returns whether no value is written to a register twice.
+    pub(crate) fn has_unique_values(&self) -> bool {
+        match &self.operations {
+            Some(script) => script.has_unique_values(),
+            None => {
+                self.workload.custom().is_none()
+                    && ["register", "delete"].contains(&self.workload.name)
+            }
+        }
+    }
+
     /// Returns whether the run has enough operations (a million) for its history to be compressed.
     pub fn is_long(&self) -> bool {
         self.rate * self.time_limit_s >= 1e6

@@ -66,6 +66,9 @@ pub struct Results {
     pub notes: Vec<Note>,
     /// Outcome counts and latencies for each operation type.
     pub functions: Vec<FunctionSummary>,
+    /// The number of failed compare-and-sets that may have found another value, which is not checked.
+    #[serde(default)]
+    pub unchecked_refusals: u64,
     /// Messages that the nodes involved in the violation exchanged before it, if messages were
     /// recorded.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

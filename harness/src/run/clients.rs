@@ -8,6 +8,7 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use rashomon_checker::history::Value;
 use rashomon_checker::internal::history::event::{EventType, Process};
+use rashomon_checker::internal::history::mismatch;
 use rashomon_nemesis::Node;
 use rustc_hash::FxHashSet;
 
@@ -447,6 +448,10 @@ impl Worker {
                     *value = self.initial.clone();
                 }
                 (EventType::Ok, value.clone(), None)
+            }
+            Outcome::Mismatch { found } => {
+                let code = found.as_ref().map(|found| mismatch::error_code(Some(found)));
+                (EventType::Ok, Value::Bool(false), code.map(Value::text))
             }
             Outcome::Fail(why) => (EventType::Fail, argument(), Some(Value::text(why))),
             Outcome::Info(why) => (EventType::Info, argument(), Some(Value::text(why))),

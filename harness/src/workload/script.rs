@@ -18,6 +18,7 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use rashomon_nemesis::internal::language::duration::{DurationError, parse_duration};
 use rashomon_nemesis::internal::language::syntax::TextDuration;
+use rustc_hash::FxHashSet;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -68,6 +69,15 @@ enum LineError {
 const NO_BURSTS: (usize, u64) = (1, 1);
 
 impl Script {
+    /// Returns whether no two operations write the same value to one key, other than nil.
+    pub(crate) fn has_unique_values(&self) -> bool {
+        let mut written = FxHashSet::default();
+        self.operations.iter().all(|Planned { operation, .. }| {
+            let value = operation.expected_and_new().map_or(&operation.value, |(_, new)| new);
+            value.is_nil() || written.insert((&operation.key, value))
+        })
+    }
+
     /// Creates a script by sorting `operations` by time. The sort is stable.
     pub fn new(mut operations: Vec<Planned>) -> Self {
         operations.sort_by_key(|planned| planned.at);

@@ -190,6 +190,7 @@ fn sample_results(verdict: VerdictKind, why: &str, operations: &[OperationLine])
         notes: Vec::new(),
         in_own_program: false,
         functions: vec![of("read"), of("write")],
+        unchecked_refusals: 0,
         messages: Vec::new(),
         stopped_by: None,
         reproduce: sample_plan().command(),

@@ -4,6 +4,7 @@ use rashomon_checker::VerdictKind;
 use rashomon_checker::internal::common::text::{self, one_line, quote};
 use rashomon_checker::internal::verdict::finding::{Finding, FindingKind, Findings};
 use rashomon_checker::internal::verdict::guarantees::{self, LINEARIZABLE, Row, Status};
+use rashomon_checker::internal::verdict::outcomes::describe_unchecked_refusals;
 use rashomon_harness::internal::judge::cause::Cause;
 use rashomon_harness::internal::results::note::{NoteKind, Prominence};
 use rashomon_harness::internal::text::figures::{count, instant, many};
@@ -350,9 +351,12 @@ fn format_operation_counts(results: &Results) -> String {
         .filter(|(operations, _)| *operations > 0 && results.verdict != VerdictKind::Violation)
         .map(|(operations, outcome)| format!("{} {outcome}", count(operations)))
         .collect();
-    let outcomes =
-        if outcomes.is_empty() { String::new() } else { format!(" ({})", outcomes.join(", ")) };
-    many(operations, noun) + &outcomes
+    if outcomes.is_empty() {
+        return many(operations, noun);
+    }
+    let unchecked = describe_unchecked_refusals(results.unchecked_refusals);
+    let unchecked = unchecked.map(|clause| format!("; {clause}")).unwrap_or_default();
+    format!("{} ({}{unchecked})", many(operations, noun), outcomes.join(", "))
 }
 
 /// Formats the path of the report and the command that reproduces the run.

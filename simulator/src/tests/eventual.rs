@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 
 use rashomon_checker::history::Value;
-use rashomon_checker::internal::consistency::objects::MISMATCH;
 use rashomon_checker::internal::history::event::{Event, EventType, Process};
 use rashomon_checker::internal::verdict::guarantees::Status;
 use rashomon_stores::internal::catalogue::{BugSymptom, Mutant, Store};
@@ -141,11 +140,10 @@ fn overlapping_quorums_read_all_acknowledged_writes() {
 fn stale_results(events: &[Event]) -> (Vec<&Event>, usize) {
     let mut registers: BTreeMap<&Value, &Value> = BTreeMap::new();
     let (mut stale, mut compared) = (Vec::new(), 0);
+    let mut expected = &Value::Nil;
     for event in events {
         let (Process::Client(_), Some(key)) = (&event.process, &event.key) else { continue };
         let register = registers.entry(key).or_insert(&Value::Nil);
-        let error = event.error.as_ref().and_then(Value::as_text);
-        let is_mismatch = error.is_some_and(|error| error.starts_with(MISMATCH));
         let is_current = match (&*event.f, event.kind, &event.value) {
             (_, EventType::Info, _) => break,
             ("read", EventType::Ok, value) => value == *register,
@@ -157,9 +155,13 @@ fn stale_results(events: &[Event]) -> (Vec<&Event>, usize) {
                 compared += 1;
                 std::mem::replace(register, &pair[1]) == &pair[0]
             }
-            ("cas", EventType::Fail, Value::List(pair)) if is_mismatch => {
+            ("cas", EventType::Invoke, Value::List(pair)) => {
+                expected = &pair[0];
+                true
+            }
+            ("cas", EventType::Ok, Value::Bool(false)) => {
                 compared += 1;
-                **register != pair[0]
+                *register != expected
             }
             _ => true,
         };

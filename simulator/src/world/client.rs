@@ -8,7 +8,6 @@ use std::time::Duration;
 use rashomon_builtin::request::{history_value, key, request};
 use rashomon_builtin::transactions;
 use rashomon_checker::history::Value;
-use rashomon_checker::internal::consistency::objects::MISMATCH;
 use rashomon_harness::embedded::Attempt;
 use rashomon_harness::internal::retry::{Next, RetryState};
 use rashomon_harness::internal::run::clients::Worker;
@@ -211,7 +210,9 @@ fn classify_output(output: Output, spec: &Operation) -> Attempt {
         // Concurrently written values are returned together, as siblings.
         Output::Siblings(values) => Attempt::Done(Value::list(values.iter().map(history_value))),
         Output::Causal { output, .. } => classify_output(*output, spec),
-        Output::Cas { applied: false, current } => Attempt::Refused(format!("{MISMATCH}{current}")),
+        Output::Cas { applied: false, current } => {
+            Attempt::Mismatch { found: Some(history_value(&current)) }
+        }
         Output::Rejected(rejection @ Rejection::StaleSequence { .. }) => {
             Attempt::Unsure(format!("stale-sequence: {rejection}"))
         }
@@ -254,7 +255,10 @@ mod tests {
         assert!(matches!(write(not_leader), Attempt::Elsewhere { leader: Some(Node(3)), .. }));
         let mismatch = Output::Cas { applied: false, current: kv::Value::Int(4) };
         let cas = parse("cas x 3 5");
-        assert!(matches!(classify_output(mismatch, &cas), Attempt::Refused(_)));
+        assert_eq!(
+            classify_output(mismatch, &cas),
+            Attempt::Mismatch { found: Some(Value::Int(4)) }
+        );
         let stale = Output::Rejected(Rejection::StaleSequence { last: 9 });
         assert!(matches!(classify_output(stale, &cas), Attempt::Unsure(_)));
         let list = Output::Value(kv::Value::list([kv::Value::Int(1), kv::Value::Null]));

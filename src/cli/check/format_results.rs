@@ -9,6 +9,7 @@ use rashomon_checker::internal::common::text::one_line;
 use rashomon_checker::internal::model::problem::Engine;
 use rashomon_checker::internal::verdict::finding::FindingKind;
 use rashomon_checker::internal::verdict::guarantees::{self, LINEARIZABLE, Status};
+use rashomon_checker::internal::verdict::outcomes::describe_unchecked_refusals;
 use rashomon_checker::verdict::Report;
 use rashomon_harness::internal::text::figures::size;
 use rashomon_report::internal::cases::{Case, CaseOutcome};
@@ -205,8 +206,12 @@ pub(super) fn format_details(
         VerdictKind::Violation => Ink::Bad,
         VerdictKind::Unknown => Ink::Open,
     };
+    let unchecked = describe_unchecked_refusals(checked.outcomes().unchecked_refusals())
+        .filter(|_| checked.verdict() != VerdictKind::Violation)
+        .map(|clause| format!(" ({clause})"))
+        .unwrap_or_default();
     let headline = format!(
-        "{}  {}{keys}, model {}{measured}",
+        "{}  {}{unchecked}{keys}, model {}{measured}",
         one_line(&checked.file),
         pluralise(checked.operations, "operation", "operations"),
         checked.model,

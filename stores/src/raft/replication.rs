@@ -136,6 +136,9 @@ impl Raft {
             });
             return out.reply_at_once(id, Err(Refusal::Busy));
         }
+        planted!(self.options, CasRefusedEarly => if let Some(output) = self.refuse_cas_early(&payload) {
+            return out.reply_at_once(id, Ok(output));
+        });
         planted!(self.options, CasAtLeader => let payload = match self.evaluate_cas_early(payload) {
             Ok(write) => write,
             Err(output) => return out.reply_at_once(id, Ok(output)),

@@ -8,7 +8,6 @@ use std::time::{Duration, Instant};
 use rashomon_builtin::request::request;
 use rashomon_builtin::transactions;
 use rashomon_checker::history::Value;
-use rashomon_checker::internal::consistency::objects::MISMATCH;
 use rashomon_harness::embedded::Attempt;
 use rashomon_harness::internal::retry::{Next, RETRY_DELAY, RetryState};
 use rashomon_harness::internal::run_files::transcript;
@@ -368,7 +367,7 @@ fn parse_success_body(body: &Json, operation: &Operation) -> Attempt {
         Some(true) => Attempt::Done(operation.value.clone()),
         Some(false) => {
             let current = body.get("current").unwrap_or(&Json::Null);
-            Attempt::Refused(format!("{MISMATCH}{current}"))
+            Attempt::Mismatch { found: Value::deserialize(current).ok() }
         }
         None => Attempt::Unsure("the response does not say whether the write was applied".into()),
     }

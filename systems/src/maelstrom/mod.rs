@@ -427,7 +427,7 @@ impl MaelstromCluster {
             Ok(Ok(Outcome::Fail(why) | Outcome::Info(why)) | Err(why)) => {
                 Some(format!("failed to read its log: {why}"))
             }
-            Err(_) => Some("does not answer".to_owned()),
+            Ok(Ok(Outcome::Mismatch { .. })) | Err(_) => Some("does not answer".to_owned()),
         }
     }
 

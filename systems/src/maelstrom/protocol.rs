@@ -6,7 +6,7 @@ use std::fmt;
 use rashomon_checker::consistency::{Clocks, Guarantee};
 use rashomon_checker::history::Value;
 use rashomon_checker::internal::common::text::truncate_after;
-use rashomon_checker::internal::consistency::objects::MISMATCH;
+use rashomon_checker::internal::history::mismatch::ANOTHER_VALUE;
 use rashomon_checker::verdict::Guarantees;
 use rashomon_harness::internal::operation::transaction::Step;
 use rashomon_harness::internal::workload::ONE_OBJECT;
@@ -284,7 +284,8 @@ pub(super) fn error_outcome(operation: &Operation, body: &Json) -> Outcome {
     match code {
         // A missing key reads as nil.
         Some(20) if &*operation.f == "read" => Outcome::Ok(Value::Nil),
-        Some(22) if &*operation.f == "cas" => Outcome::Fail(format!("{MISMATCH}another one")),
+        // Maelstrom does not check this refusal, so nodes may also use it for contention.
+        Some(22) if &*operation.f == "cas" => Outcome::Fail(ANOTHER_VALUE.into()),
         Some(1 | 10 | 11 | 12 | 14 | 20 | 21 | 22 | 30) => Outcome::Fail(why),
         // A read has no effect, so an indeterminate one counts as failed.
         _ if operation.is_read() => Outcome::Fail(why),

@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use rashomon_harness::internal::operation::mismatch::is_mismatch;
+use rashomon_checker::internal::history::mismatch;
 use rashomon_harness::operation::{Operation, Outcome};
 
 use super::nodes::process_faults::Unavailable;
@@ -61,12 +61,13 @@ impl SuccessCounts {
         let counts = self.by_function.entry(operation.f.clone()).or_default();
         match outcome {
             Outcome::Ok(_) => counts.succeeded += 1,
+            Outcome::Mismatch { .. } => {}
             _ if unavailable == Unavailable::OtherNode && &*operation.f != "echo" => {}
             // A compare-and-set that finds another value or no key is not counted as a failure,
             // because a correct node returns these errors too.
             Outcome::Fail(why)
                 if &*operation.f == "cas"
-                    && (is_mismatch(why)
+                    && (mismatch::is_error_code(why)
                         || why.starts_with(&super::protocol::error_prefix(20))) => {}
             Outcome::Fail(why) | Outcome::Info(why) => {
                 counts.failed += 1;
@@ -116,7 +117,6 @@ impl SuccessCounts {
 #[cfg(test)]
 mod tests {
     use rashomon_checker::history::Value;
-    use rashomon_checker::internal::consistency::objects::MISMATCH;
 
     use super::*;
 
@@ -131,9 +131,11 @@ mod tests {
 
     #[test]
     fn a_cas_mismatch_does_not_count_as_a_failure() {
-        for (error, counts_as_failure) in
-            [(MISMATCH, false), ("error 20: no key", false), ("error 10: later", true)]
-        {
+        for (error, counts_as_failure) in [
+            (mismatch::ANOTHER_VALUE, false),
+            ("error 20: no key", false),
+            ("error 10: later", true),
+        ] {
             let successes = count_operations(Protocol::LinKv, &[("cas x0 1 2", Some(error))]);
             assert_eq!(successes.describe_always_failed().is_some(), counts_as_failure, "{error}");
         }

@@ -14,7 +14,7 @@ impl Map {
         let new = match operation.expected_and_new() {
             _ if operation.is_read() => return Attempt::Done(stored),
             Some((expected, _)) if *expected != stored => {
-                return Attempt::Refused("mismatch".into());
+                return Attempt::Mismatch { found: Some(stored) };
             }
             Some((_, new)) => new,
             None => &operation.value,

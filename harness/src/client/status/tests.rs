@@ -62,6 +62,7 @@ fn cluster(design: &'static str, nodes: &'static str) -> (ClusterHandle, BTreeSe
         sticky: false,
         rotates_home: false,
         session_use: SessionUse::Unused,
+        has_unique_values: false,
     };
     (handle, all)
 }

@@ -144,6 +144,7 @@ fn writes(operation: &Operation<'_>) -> Vec<Write> {
         }
         "write" | "put" => (operation.input(), false),
         "delete" => (Value::Nil, false),
+        _ if operation.is_mismatch() => return Vec::new(),
         "cas" => match operation.input().as_list() {
             Some([_, new]) => (new.clone(), false),
             _ => return Vec::new(),

@@ -4,9 +4,9 @@ use std::collections::VecDeque;
 
 use rashomon_checker::history::Value;
 use rashomon_checker::internal::common::sort;
+use rashomon_checker::internal::history::mismatch;
 use rustc_hash::FxHashMap;
 
-use crate::operation::mismatch::is_mismatch;
 use crate::operation::transaction::{Step, TRANSACTION};
 use crate::operation::{Operation, Outcome};
 use crate::workload::name::WorkloadName;
@@ -156,16 +156,14 @@ fn repeatable_updates(
 /// Returns the error of an update that the store did not serve. A mismatch is no such error.
 pub(super) fn rejection(outcome: &Outcome) -> Option<&str> {
     match outcome {
-        Outcome::Fail(why) if is_mismatch(why) => None,
+        Outcome::Fail(why) if mismatch::is_error_code(why) => None,
         Outcome::Fail(why) | Outcome::Info(why) => Some(why),
-        Outcome::Ok(_) => None,
+        Outcome::Ok(_) | Outcome::Mismatch { .. } => None,
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use rashomon_checker::internal::consistency::objects::MISMATCH;
-
     use super::*;
     use crate::workload::name::WorkloadName;
 
@@ -184,7 +182,8 @@ mod tests {
     fn a_key_is_written_first_if_its_last_update_was_not_served() {
         for (outcome, first) in [
             (Outcome::Ok(Value::Nil), "a"),
-            (Outcome::Fail(format!("{MISMATCH}3")), "a"),
+            (Outcome::Mismatch { found: None }, "a"),
+            (Outcome::Fail("another value".into()), "a"),
             (Outcome::Fail("locked".into()), "b"),
             (Outcome::Info("timeout".into()), "b"),
         ] {

@@ -367,7 +367,7 @@ impl Run {
         let Some((index, request)) = found else { return };
         let result = match &answer.outcome {
             Outcome::Ok(result) => Some(result),
-            Outcome::Fail(_) | Outcome::Info(_) => None,
+            Outcome::Mismatch { .. } | Outcome::Fail(_) | Outcome::Info(_) => None,
         };
         if probe.nodes[index].writer.index != client {
             probe.on_read(index, request, result, self.out.now);

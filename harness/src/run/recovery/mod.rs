@@ -15,6 +15,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rashomon_checker::history::Value;
+use rashomon_checker::internal::history::mismatch;
 use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 use serde::Deserialize;
 use serde::Serialize;
@@ -558,6 +559,7 @@ impl Run {
                     RecoveryStage::Reading { reader, index: index + 1, is_waiting: true };
                 return self.pause_for(READ_GAP);
             }
+            Outcome::Mismatch { found } => mismatch::error_code(found.as_ref()),
             Outcome::Fail(why) | Outcome::Info(why) => why,
         };
         let now = self.out.now;

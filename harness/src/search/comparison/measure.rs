@@ -9,12 +9,12 @@ use rashomon_checker::History;
 use rashomon_checker::internal::consistency::hierarchy::atomicity::{self, Atomicity};
 use rashomon_checker::internal::consistency::options::Options;
 use rashomon_checker::internal::consistency::staleness::staleness_of;
+use rashomon_checker::internal::history::mismatch;
 use rashomon_checker::internal::history::operation::{Operation, Outcome};
 use rashomon_nemesis::Node;
 
 use super::anomalies::is_acknowledged_write;
 use super::sides::{RecordedFault, side_of};
-use crate::operation::mismatch::is_mismatch;
 use crate::run::fault_log::FaultSpan;
 use crate::run::final_readers::FINAL_READERS;
 use crate::run::recovery::Recovery;
@@ -289,7 +289,7 @@ fn was_served(operation: Operation<'_>) -> bool {
         Outcome::Info => false,
         Outcome::Fail => {
             let error = operation.error();
-            error.as_ref().and_then(|error| error.as_text()).is_some_and(is_mismatch)
+            error.as_ref().and_then(|error| error.as_text()).is_some_and(mismatch::is_error_code)
         }
     }
 }

@@ -6,7 +6,6 @@ use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use rashomon_checker::history::Value;
-use rashomon_checker::internal::consistency::objects::MISMATCH;
 use rashomon_checker::internal::history::event::Event;
 use rashomon_nemesis::Node;
 
@@ -91,7 +90,7 @@ impl State {
             "write" => _ = self.values.insert(key, value.clone()),
             "cas" => match operation.expected_and_new().unwrap() {
                 (old, new) if *old == self.get(&key) => _ = self.values.insert(key, new.clone()),
-                _ => return Outcome::Fail(format!("{MISMATCH}{}", self.get(&key))),
+                _ => return Outcome::Mismatch { found: Some(self.get(&key)) },
             },
             "add" | "append" => self.push(&key, value.clone()),
             "increment" => self.add(&key, number),

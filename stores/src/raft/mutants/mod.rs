@@ -122,6 +122,8 @@ pub enum Bug {
     CertainFailure,
     /// A leader evaluates a compare-and-set on its own state, before the command is in the log.
     CasAtLeader,
+    /// A leader refuses a compare-and-set if its own state has another value, without a quorum.
+    CasRefusedEarly,
     /// A leader serves reads without confirming its leadership. It also stays leader after losing
     /// contact with a majority.
     StaleRead,
@@ -387,6 +389,15 @@ impl Raft {
         }
         let op = Op::Put { key: key.clone(), value: new.clone() };
         Ok(Payload::Command(Arc::new(Command { session: command.session.clone(), op })))
+    }
+
+    /// Implements the planted bug `cas-refused-early`: returns the refusal of a compare-and-set that
+    /// does not match the applied state.
+    pub(super) fn refuse_cas_early(&self, payload: &Payload) -> Option<kv::Output> {
+        let Payload::Command(command) = payload else { return None };
+        let Op::Cas { key, expected, .. } = &command.op else { return None };
+        let current = self.store.get(key);
+        (current != *expected).then_some(kv::Output::Cas { applied: false, current })
     }
 
     /// Returns the state after applying every log entry, committed or not.

@@ -85,6 +85,26 @@ pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
         },
     ),
     (
+        Bug::CasRefusedEarly,
+        Mutant {
+            name: "cas-refused-early",
+            area: Area::Sessions,
+            broken: "a leader refuses a compare-and-set if its own state has another value, without \
+                     confirming its leadership",
+            wild: "pgsty/silo#199: a precondition is tested against a stale cache",
+            shows: BugSymptom::Anomaly(
+                "stale read: a compare-and-set is refused although the key has the expected value",
+            ),
+            fault: "a leader that is isolated from the other nodes but still reachable by clients",
+            hunt: Hunt {
+                workload: "register",
+                nemesis: "partition",
+                nodes: 5,
+                reads: "read-index",
+            },
+        },
+    ),
+    (
         Bug::AnsweredByIndex,
         Mutant {
             name: "answered-by-index",

@@ -14,10 +14,9 @@ use std::time::Duration;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use rashomon_checker::history::Value;
-use rashomon_checker::internal::consistency::objects::MISMATCH;
 use rashomon_harness::embedded::Attempt;
-use rashomon_harness::internal::client::TIMEOUT;
 use rashomon_harness::internal::client::connection::SessionKind;
+use rashomon_harness::internal::client::{TIMEOUT, unchecked_refusal};
 use rashomon_harness::internal::operation::functions::field;
 use rashomon_harness::internal::operation::transaction::Step;
 use rashomon_harness::internal::retry::NO_CONNECTION;
@@ -109,6 +108,9 @@ impl std::fmt::Debug for AbortRule {
 pub(crate) trait Session: Sized + Send + 'static {
     /// The driver's error type.
     type Error: Send;
+
+    /// Whether an `UPDATE` may see older data than a `SELECT`, as with Galera's `wsrep_sync_wait=1`.
+    const UPDATES_MAY_LAG: bool;
 
     /// Connects to a server that accepts writes.
     fn open(
@@ -353,7 +355,9 @@ impl<S: Session> Transaction<'_, S> {
                 *stage = TransactionStage::Committing;
             }
             let attempt = self.execute_operation(operation).await?;
-            let end = if matches!(attempt, Attempt::Done(_)) { &style.commit } else { "ROLLBACK" };
+            // What a transaction has read is valid only if it commits.
+            let end =
+                if matches!(attempt, Attempt::Refused(_)) { "ROLLBACK" } else { &style.commit };
             *stage = TransactionStage::Committing;
             self.commands(end).await?;
             Ok::<_, S::Error>(attempt)
@@ -433,10 +437,9 @@ impl<S: Session> Transaction<'_, S> {
             ("append" | "add", _) => self.change(&style.append, &[&key, &value]).await?,
             ("increment", _) => self.change(&style.increment, &[&key, &value]).await?,
             ("cas", Some((expected, new))) => {
-                let (new, expected) = (self.padded(new), self.padded(expected));
-                if self.change(&style.swap, &[&key, &new, &expected]).await? == 0 {
-                    let found = self.read(&key).await?;
-                    return Ok(Attempt::Refused(format!("{MISMATCH}{found}")));
+                let texts = [&*key, &self.padded(new), &self.padded(expected)];
+                if self.change(&style.swap, &texts).await? == 0 {
+                    return self.describe_mismatch(&key, expected).await;
                 }
                 1
             }
@@ -453,6 +456,21 @@ impl<S: Session> Transaction<'_, S> {
             }
         };
         Ok(Attempt::Done(operation.value.clone()))
+    }
+
+    /// Returns the outcome of a compare-and-set whose `UPDATE` has matched no row.
+    async fn describe_mismatch(
+        &mut self,
+        key: &str,
+        expected: &Value,
+    ) -> Result<Attempt, S::Error> {
+        let found = self.read(key).await?;
+        Ok(match found == *expected {
+            false => Attempt::Mismatch { found: Some(found) },
+            true if S::UPDATES_MAY_LAG => unchecked_refusal(),
+            // The expected value was written between the two statements.
+            true => Attempt::Mismatch { found: None },
+        })
     }
 
     async fn execute_step(&mut self, step: &mut Step) -> Result<(), S::Error> {
@@ -550,6 +568,8 @@ mod tests {
 
     impl Session for MockSession {
         type Error = String;
+
+        const UPDATES_MAY_LAG: bool = false;
 
         fn dialect(&self, _: &SqlOptions) -> Dialect {
             use super::dialect::Part::{Begin, Commit, Delete, Upsert};

@@ -29,7 +29,6 @@ use std::time::{Duration, Instant};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use rashomon_checker::history::Value;
-use rashomon_checker::internal::consistency::objects::MISMATCH;
 use rashomon_checker::internal::transactions::level::{Isolation, Order};
 use rashomon_checker::internal::verdict::finding::Finding;
 use rashomon_checker::verdict::{Guarantees, Level};
@@ -706,8 +705,7 @@ fn outcome_from_response(operation: &Operation, response: &Json) -> Attempt {
     }
     // etcd's JSON gateway omits fields whose value is false.
     if operation.expected_and_new().is_some() && response["succeeded"] != true {
-        let found = decode(&response["responses"][0]["response_range"]).unwrap_or_default();
-        return Attempt::Refused(format!("{MISMATCH}{found}"));
+        return Attempt::Mismatch { found: decode(&response["responses"][0]["response_range"]) };
     }
     Attempt::Done(operation.value.clone())
 }
@@ -751,9 +749,10 @@ mod tests {
         );
         let found = json!({ "kvs": [{ "value": "Nw==" }] });
         let failed = json!({ "responses": [{ "response_range": found }] });
-        assert!(
-            matches!(outcome_from_response(&cas, &failed), Attempt::Refused(why) if why.ends_with('7'))
-        );
+        assert!(matches!(
+            outcome_from_response(&cas, &failed),
+            Attempt::Mismatch { found: Some(Value::Int(7)) }
+        ));
         let read: Operation = "read x".parse().expect("an operation");
         assert_eq!(outcome_from_response(&read, &found), Attempt::Done(Value::Int(7)));
         assert_eq!(

@@ -166,6 +166,8 @@ impl Session {
 impl sql::Session for Session {
     type Error = Error;
 
+    const UPDATES_MAY_LAG: bool = true;
+
     async fn open_url(server: &Server, level: &str) -> Result<Self, Error> {
         let statement = format!("SET SESSION TRANSACTION ISOLATION LEVEL {level}");
         transcript::note_setup(format_args!("{statement};  -- on each connection"));

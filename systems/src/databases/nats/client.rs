@@ -20,9 +20,7 @@ use base64::engine::general_purpose::STANDARD;
 use rashomon_checker::history::Value;
 use rashomon_harness::embedded::Attempt;
 use rashomon_harness::internal::client::connection::Connection;
-use rashomon_harness::internal::client::{
-    Endpoint, TIMEOUT, cas_mismatch, outcome_without_response,
-};
+use rashomon_harness::internal::client::{Endpoint, TIMEOUT, outcome_without_response};
 use rashomon_harness::internal::run::final_readers::FINAL_READERS;
 use rashomon_harness::internal::run_files::transcript;
 use rashomon_harness::operation::Operation;
@@ -88,6 +86,10 @@ pub(super) struct StoredMessage {
 }
 
 impl Connection for NatsConnection {
+    fn compares_versions(&mut self) -> bool {
+        true
+    }
+
     /// Keeps the final reads plain, because they must reach the replica of their own node.
     fn set_client_number(&mut self, number: u64) {
         if number >= FINAL_READERS {
@@ -168,11 +170,13 @@ impl NatsConnection {
             }
             ("cas", Some((expected, new))) => {
                 let found = self.read(&key).await?;
-                let is_expected = decode(&found.json) == *expected;
-                let new = encode(new);
-                match is_expected && self.write(&key, &new, Some(found.revision)).await? {
+                let value = decode(&found.json);
+                if value != *expected {
+                    return Ok(Attempt::Mismatch { found: Some(value) });
+                }
+                match self.write(&key, &encode(new), Some(found.revision)).await? {
                     true => Ok(Attempt::Done(operation.value.clone())),
-                    false => Ok(cas_mismatch()),
+                    false => Ok(Attempt::Mismatch { found: None }),
                 }
             }
             (f, _) => Ok(Attempt::Refused(format!("nats has no operation `{f}`"))),
@@ -372,7 +376,9 @@ pub(super) fn decode(json: &[u8]) -> Value {
 /// Connects to the server at `address` and disables failover to other servers, because the test
 /// decides which node a client uses.
 pub(super) async fn connect(address: SocketAddr) -> Result<Client, String> {
-    let options = ConnectOptions::new().ignore_discovered_servers().max_reconnects(1);
+    // The caller of each request applies its own timeout.
+    let options =
+        ConnectOptions::new().ignore_discovered_servers().max_reconnects(1).request_timeout(None);
     let connected =
         tokio::time::timeout(CONNECT_TIMEOUT, options.connect(address.to_string())).await;
     connected.map_err(|_| TIMEOUT)?.inspect_err(Shortage::note).map_err(|error| error.to_string())

@@ -154,6 +154,8 @@ impl Session {
 impl sql::Session for Session {
     type Error = Error;
 
+    const UPDATES_MAY_LAG: bool = false;
+
     async fn open_url(server: &Server, level: &str) -> Result<Self, Error> {
         let session = Session::from_url(server).await?;
         let settings = format!(

@@ -5,6 +5,7 @@
 //! writes them with a script if none has changed.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -14,7 +15,8 @@ use rashomon_harness::embedded::Attempt;
 use rashomon_harness::internal::client::connection::Connection;
 use rashomon_harness::internal::client::status::{NotServing, StatusResult, answer_within};
 use rashomon_harness::internal::client::{
-    DatabaseApi, Endpoint, Endpoints, NodeStatus, TIMEOUT, cas_mismatch, outcome_without_response,
+    DatabaseApi, Endpoint, Endpoints, NodeStatus, TIMEOUT, outcome_without_response,
+    unchecked_refusal,
 };
 use rashomon_harness::internal::run_files::transcript;
 use rashomon_harness::operation::Operation;
@@ -60,10 +62,6 @@ const DEFINITE_ERROR_CODES: [&str; 9] = [
     "TRYAGAIN",
     "CLUSTERDOWN",
 ];
-
-/// A very long response timeout for `WAIT`. It replaces the client library's default of 500 ms, so
-/// that only the operation's own timeout applies.
-const WAIT_TIMEOUT: Duration = Duration::from_secs(3_600);
 
 /// Timeout of a status query.
 pub(super) const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
@@ -164,6 +162,22 @@ fn sentinel_address(endpoint: Endpoint) -> SocketAddr {
 /// Maximum number of redirects that a client follows.
 const MAX_REDIRECTS: usize = 5;
 
+/// The result of a conditional write.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Comparison {
+    /// The keys had the expected values, and were written.
+    Equal,
+    Different,
+    /// `EXEC` was aborted. A resynchronisation does that too, without changing a watched key.
+    Aborted,
+}
+
+impl Comparison {
+    pub(super) fn of(is_equal: bool) -> Self {
+        if is_equal { Comparison::Equal } else { Comparison::Different }
+    }
+}
+
 /// A client's connections to servers and sentinels.
 pub(super) struct RedisConnection {
     wait: u16,
@@ -178,6 +192,8 @@ pub(super) struct RedisConnection {
     /// The server that received the last request.
     last_server: Option<SocketAddr>,
     connections: BTreeMap<SocketAddr, MultiplexedConnection>,
+    /// The time that a response may take, if that is not the crate's default of 500 ms.
+    response_timeout: Option<Duration>,
     /// Whether a write has been sent and may take effect.
     pub(super) is_writing: bool,
 }
@@ -191,6 +207,8 @@ impl Connection for RedisConnection {
     ) -> BoxFuture<'a, Attempt> {
         Box::pin(async move {
             self.is_writing = false;
+            // Only the operation's own timeout ends it.
+            self.response_timeout = Some(timeout * 2);
             let why = match tokio::time::timeout(timeout, self.perform(endpoint, operation)).await {
                 Ok(Ok(attempt)) => return attempt,
                 Ok(Err(error)) => {
@@ -227,6 +245,7 @@ impl RedisConnection {
             cluster: None,
             last_server: None,
             connections,
+            response_timeout: None,
             is_writing: false,
         }
     }
@@ -255,13 +274,17 @@ impl RedisConnection {
         &mut self,
         address: SocketAddr,
     ) -> Result<MultiplexedConnection, RedisError> {
-        if let Some(connection) = self.connections.get(&address) {
-            return Ok(connection.clone());
+        let mut connection = match self.connections.entry(address) {
+            Entry::Occupied(open) => open.get().clone(),
+            Entry::Vacant(slot) => {
+                let client = Client::open((address.ip().to_string(), address.port()))?;
+                let opened = client.get_multiplexed_async_connection().await;
+                slot.insert(opened.inspect_err(Shortage::note)?).clone()
+            }
+        };
+        if let Some(timeout) = self.response_timeout {
+            connection.set_response_timeout(timeout);
         }
-        let client = Client::open((address.ip().to_string(), address.port()))?;
-        let connection =
-            client.get_multiplexed_async_connection().await.inspect_err(Shortage::note)?;
-        self.connections.insert(address, connection.clone());
         Ok(connection)
     }
 
@@ -326,7 +349,7 @@ impl RedisConnection {
             }
             ("write", _) if self.varies_requests => {
                 let new = [self.encode(&operation.value)];
-                if !self.write_varied(server, &[key], (&[], &new)).await? {
+                if self.write_varied(server, &[key], (&[], &new)).await? != Comparison::Equal {
                     return Ok(Attempt::Unsure("the transaction was aborted".into()));
                 }
             }
@@ -346,11 +369,11 @@ impl RedisConnection {
                 let _: redis::Value = self.query(server, &mut write).await?;
             }
             ("cas", Some((expected, new))) => {
-                if !self
-                    .compare_and_set_all(server, &[(key, self.encode(expected), self.encode(new))])
-                    .await?
-                {
-                    return Ok(cas_mismatch());
+                let change = (key, self.encode(expected), self.encode(new));
+                match self.compare_and_set_all(server, &[change]).await? {
+                    Comparison::Equal => {}
+                    Comparison::Different => return Ok(Attempt::Mismatch { found: None }),
+                    Comparison::Aborted => return Ok(unchecked_refusal()),
                 }
             }
             (f, _) => return Ok(Attempt::Refused(format!("redis has no operation `{f}`"))),
@@ -380,8 +403,10 @@ impl RedisConnection {
             |key: &String| (key.clone(), self.encode(&before[key]), self.encode(&state[key]));
         let changes: Vec<_> = keys.iter().map(change).collect();
         match self.compare_and_set_all(server, &changes).await? {
-            true => self.wait_for_durability(server, output).await,
-            false => Ok(Attempt::Refused("a key has changed since it was read".into())),
+            Comparison::Equal => self.wait_for_durability(server, output).await,
+            Comparison::Different | Comparison::Aborted => {
+                Ok(Attempt::Refused("a key has changed since it was read".into()))
+            }
         }
     }
 
@@ -390,7 +415,7 @@ impl RedisConnection {
         &mut self,
         server: SocketAddr,
         changes: &[(String, String, String)],
-    ) -> Result<bool, RedisError> {
+    ) -> Result<Comparison, RedisError> {
         let (keys, expected, new): (Vec<_>, Vec<_>, Vec<_>) = changes.iter().cloned().collect();
         if self.varies_requests {
             return self.write_varied(server, &keys, (&expected, &new)).await;
@@ -398,7 +423,7 @@ impl RedisConnection {
         let mut script = cmd("EVAL");
         script.arg(COMPARE_AND_SET_SCRIPT).arg(changes.len()).arg(keys).arg(expected).arg(new);
         self.is_writing = true;
-        self.query(server, &mut script).await
+        self.query(server, &mut script).await.map(Comparison::of)
     }
 
     /// Waits until the last write is synced and replicated, as far as the settings require.
@@ -411,7 +436,6 @@ impl RedisConnection {
             return Ok(Attempt::Done(output));
         }
         let mut connection = self.connection(server).await?;
-        connection.set_response_timeout(WAIT_TIMEOUT);
         let shortfall = async {
             if self.waitaof {
                 let (local, _): (u16, u16) =
@@ -482,6 +506,10 @@ mod tests {
                 let response = match &*line {
                     "CLIENT" => "+OK",
                     "SET" | DELETE_SCRIPT => set,
+                    "GET" => {
+                        tokio::time::sleep(Duration::from_millis(700)).await;
+                        "$1\r\n5"
+                    }
                     "DEL" => "-ERR a DEL may change nothing",
                     "WAIT" => {
                         tokio::time::sleep(Duration::from_millis(700)).await;
@@ -504,6 +532,11 @@ mod tests {
         assert!(matches!(&late, Attempt::Unsure(why) if why.contains("dataset")), "{late:?}");
         let early = write("-LOADING the dataset", ":1").await;
         assert!(matches!(early, Attempt::Elsewhere { .. }), "{early:?}");
+    }
+
+    #[tokio::test]
+    async fn a_response_may_take_as_long_as_the_operation() {
+        assert_eq!(perform("read x", "", "").await, Attempt::Done(Value::Int(5)));
     }
 
     #[tokio::test]

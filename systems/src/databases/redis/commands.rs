@@ -9,7 +9,7 @@ use std::net::SocketAddr;
 use rand::RngExt;
 use redis::{Cmd, RedisError, Value as Reply, cmd};
 
-use super::client::RedisConnection;
+use super::client::{Comparison, RedisConnection};
 use crate::databases::stress_settings;
 
 /// The commands that read and replace a value in each data type. `K` is the key, `V` the value, and
@@ -128,30 +128,37 @@ impl RedisConnection {
     }
 
     /// Writes the `new` values of `keys` atomically. If `expected` is not empty, writes only if the
-    /// keys have those values, and returns whether they had.
+    /// keys have those values.
     pub(super) async fn write_varied(
         &mut self,
         server: SocketAddr,
         keys: &[String],
         (expected, new): (&[String], &[String]),
-    ) -> Result<bool, RedisError> {
+    ) -> Result<Comparison, RedisError> {
         let reads = reads(&keys[..expected.len()]);
         let changed = (0..keys.len()).filter(|at| expected.get(*at) != Some(&new[*at]));
         let writes: Vec<Words> = changed.flat_map(|at| writes(&keys[at], &new[at])).collect();
         if stress_settings::rng().random() {
             self.is_writing = true;
             let mut script = script(keys, expected, &reads, &writes);
-            return Ok(self.query::<Vec<String>>(server, &mut script).await? == expected);
+            let found: Vec<String> = self.query(server, &mut script).await?;
+            return Ok(Comparison::of(found == expected));
         }
         for (index, read) in reads.iter().enumerate() {
             self.query::<()>(server, cmd("WATCH").arg(&keys[index])).await?;
             if text(&self.query(server, &mut command(read)).await?) != expected[index] {
-                return self.query::<()>(server, &mut cmd("UNWATCH")).await.map(|()| false);
+                return self
+                    .query::<()>(server, &mut cmd("UNWATCH"))
+                    .await
+                    .map(|()| Comparison::Different);
             }
         }
         self.queue(server, &writes).await?;
         self.is_writing = true;
-        Ok(self.query::<Reply>(server, &mut cmd("EXEC")).await? != Reply::Nil)
+        match self.query(server, &mut cmd("EXEC")).await? {
+            Reply::Nil => Ok(Comparison::Aborted),
+            _ => Ok(Comparison::Equal),
+        }
     }
 
     /// Starts a transaction with `commands`. After an error the connection is closed, which discards

@@ -18,9 +18,7 @@ use rand::RngExt;
 use rashomon_checker::history::Value;
 use rashomon_harness::embedded::Attempt;
 use rashomon_harness::internal::client::connection::Connection;
-use rashomon_harness::internal::client::{
-    Endpoint, TIMEOUT, cas_mismatch, outcome_without_response,
-};
+use rashomon_harness::internal::client::{Endpoint, TIMEOUT, outcome_without_response};
 use rashomon_harness::internal::run_files::transcript;
 use rashomon_harness::operation::Operation;
 use rashomon_harness::system::BoxFuture;
@@ -60,6 +58,10 @@ struct VersionedValue {
 }
 
 impl Connection for ZooKeeperConnection {
+    fn compares_versions(&mut self) -> bool {
+        true
+    }
+
     fn send<'a>(
         &'a mut self,
         endpoint: Endpoint,
@@ -125,12 +127,14 @@ impl ZooKeeperConnection {
             }
             ("cas", Some((expected, new))) => {
                 let found = self.read(&key).await?;
-                let Some(found) = found.filter(|found| found.value == *expected) else {
-                    return Ok(cas_mismatch());
+                let version = match found {
+                    Some(found) if found.value == *expected => found.version,
+                    Some(found) => return Ok(Attempt::Mismatch { found: Some(found.value) }),
+                    None => return Ok(Attempt::Mismatch { found: Some(Value::Nil) }),
                 };
-                match self.set(&key, new, Some(found.version)).await? {
+                match self.set(&key, new, Some(version)).await? {
                     true => Ok(Attempt::Done(operation.value.clone())),
-                    false => Ok(cas_mismatch()),
+                    false => Ok(Attempt::Mismatch { found: None }),
                 }
             }
             (f, _) => Ok(Attempt::Refused(format!("zookeeper has no operation `{f}`"))),

@@ -28,7 +28,7 @@ pub(crate) struct CustomOperation {
     pub(crate) request: Option<Request>,
 }
 
-/// The keys of `[operations.NAME]`: `read`, and those of a [`Request`] except `version`.
+/// The keys of `[operations.NAME]`: `read`, and those of a [`Request`] except `version` and `mismatch`.
 #[derive(Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "CustomOperation"))]
 #[serde(deny_unknown_fields)]
@@ -87,6 +87,7 @@ impl TryFrom<CustomOperationFields> for CustomOperation {
             version: None,
             nil: fields.nil,
             ok: fields.ok.unwrap_or_default(),
+            mismatch: Vec::new(),
             fail: fields.fail.unwrap_or_default(),
             elsewhere: fields.elsewhere.unwrap_or_default(),
             info: fields.info.unwrap_or_default(),

@@ -169,6 +169,7 @@ impl Generator for ProgramGenerator {
         let Operation { f, key, value } = operation;
         let (kind, field, detail) = match outcome {
             Outcome::Ok(result) => ("ok", "result", json!(result)),
+            Outcome::Mismatch { .. } => ("ok", "result", json!(false)),
             Outcome::Fail(why) => ("fail", "error", json!(why)),
             Outcome::Info(why) => ("info", "error", json!(why)),
         };

@@ -3,10 +3,12 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::ptr;
 
 use rashomon_harness::internal::run_files::inputs::is_saved_copy;
 use rashomon_harness::run::run_dir::RunDir;
 
+use super::file::request::Request;
 use super::file::{File, FileError, NodeSelector, Step, is_valid_name};
 use super::roles::{NODES_MAX, parse_mount};
 use super::template::Template;
@@ -243,6 +245,9 @@ impl File {
             {
                 "for nodes that are already running, an entry of `expected_exits` may contain only the key `during`"
             }
+            _ if self.has_mismatch_outside_cas() => {
+                "only `[cas]` can have `mismatch`; list the rejections of other requests in `fail`"
+            }
             _ if self.uses_version_without_source() => {
                 "a write uses `{version}`, so `[read]` must say where the version is in the response, as in \
                  `version = \"/version\"`"
@@ -259,6 +264,12 @@ impl File {
             }
         };
         Err(message.to_owned().into())
+    }
+
+    fn has_mismatch_outside_cas(&self) -> bool {
+        let is_cas = |request: &Request| self.cas.as_ref().is_some_and(|cas| ptr::eq(cas, request));
+        let mut requests = self.write_requests().chain(self.read_request());
+        requests.any(|request| !request.mismatch.is_empty() && !is_cas(request))
     }
 
     fn uses_version_without_source(&self) -> bool {

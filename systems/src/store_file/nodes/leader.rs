@@ -17,7 +17,7 @@ use super::cluster::StoreFileCluster;
 use super::steps::PROBE_TIMEOUT;
 use crate::store_file::clients::client_program::ClientProcesses;
 use crate::store_file::clients::http_client::ExchangeError;
-use crate::store_file::clients::response::{Condition, Pointer, Response};
+use crate::store_file::clients::response::{Condition, Evaluation, Pointer, Response};
 use crate::store_file::format::file::request::RequestLine;
 use crate::store_file::format::template::{
     MemberScope, NodeScope, Template, node_placeholder_value,
@@ -142,11 +142,16 @@ impl StoreFileCluster {
         let number = |pointer: &Option<Pointer>| {
             pointer.as_ref().and_then(|it| it.text(&response)?.parse().ok()).unwrap_or(0)
         };
-        Ok(NodeStatus {
-            leads: leader.is.holds(&response, &name),
-            term: number(&leader.term),
-            index: number(&leader.index),
-        })
+        let leads = match leader.is.confirms(&response, &name) {
+            Evaluation::Holds => true,
+            Evaluation::Fails => false,
+            Evaluation::Unknown(_) => {
+                let (condition, summary) = (&leader.is.text, response.summary());
+                let why = format!("`{condition}` cannot be evaluated for {summary}");
+                return Err(NotServing::answering(&why));
+            }
+        };
+        Ok(NodeStatus { leads, term: number(&leader.term), index: number(&leader.index) })
     }
 
     async fn query_by_command(

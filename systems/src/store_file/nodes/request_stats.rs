@@ -226,7 +226,9 @@ impl Connection for CountingConnection {
             let request = self.traffic.on_request_sent(endpoint.node);
             let attempt = self.connection.send(endpoint, operation, timeout).await;
             let has_failed = match &attempt {
-                Attempt::Done(_) | Attempt::Elsewhere { leader: Some(_), .. } => false,
+                Attempt::Done(_)
+                | Attempt::Mismatch { .. }
+                | Attempt::Elsewhere { leader: Some(_), .. } => false,
                 // A rejection counts as a failure, except where a healthy store may reject too: for
                 // custom operations, and for the operations below, which fail under contention.
                 Attempt::Refused(_) => {

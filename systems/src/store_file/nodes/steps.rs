@@ -10,6 +10,7 @@ use rashomon_harness::internal::run_files::{redaction, transcript};
 use rashomon_harness::system::{BoxFuture, SystemError};
 
 use super::cluster::StoreFileCluster;
+use crate::store_file::clients::response::Evaluation;
 use crate::store_file::format::file::{NodeSelector, Step};
 use crate::store_file::format::template::node_placeholder_value;
 
@@ -288,7 +289,9 @@ async fn run_step(
     let (response, _) = received.map_err(|error| redaction::redact(&error.to_string()))?;
     let is_ok = match step.ok.as_slice() {
         [] => (200..300).contains(&response.status),
-        conditions => conditions.iter().any(|it| it.holds(&response, &name)),
+        conditions => {
+            conditions.iter().any(|it| it.confirms(&response, &name) == Evaluation::Holds)
+        }
     };
     if is_ok { Ok(()) } else { Err(format!("{} returned {}", at.node, response.summary())) }
 }

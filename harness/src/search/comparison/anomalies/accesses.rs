@@ -83,8 +83,7 @@ fn single_access(operation: Operation<'_>) -> Option<Access<'_>> {
     let input = operation.input();
     match (operation.f(), input.as_list()) {
         ("read" | "get", _) => Some(Access::reading(operation, operation.output())),
-        // A store's own workload may report a mismatch as a result.
-        ("cas", _) if operation.output() == Value::Bool(false) => None,
+        _ if operation.is_mismatch() => None,
         ("cas", Some([expected, new])) => Some(Access {
             replaced: succeeded(&operation).then(|| nil_if_empty(expected.clone())),
             ..Access::writing(operation, nil_if_empty(new.clone()))

@@ -7,7 +7,7 @@
 use rashomon_checker::history::Value;
 use rashomon_checker::internal::history::value::exact_json;
 use rashomon_harness::embedded::Attempt;
-use rashomon_harness::internal::client::cas_mismatch;
+use rashomon_harness::internal::client::unchecked_refusal;
 use rashomon_harness::operation::Operation;
 use rashomon_harness::plan::WorkloadName;
 use rashomon_nemesis::Node;
@@ -45,7 +45,7 @@ impl ResponseHeader {
     /// Returns the header of `line`, or `None` if the line is other output, such as a log message.
     pub(super) fn of(line: &str) -> Option<Self> {
         let header: ResponseHeader = serde_json::from_str(line).ok()?;
-        let kinds = ["ok", "fail", "info", "elsewhere", "error"];
+        let kinds = ["ok", "mismatch", "fail", "info", "elsewhere", "error"];
         (kinds.contains(&&*header.kind) || header.kind.ends_with("_ok")).then_some(header)
     }
 }
@@ -118,8 +118,12 @@ pub(super) fn parse_response(
     let attempt = match (&*response.kind, response.code) {
         _ if is_ok && is_misnamed => Err(invalid(r#"the field "result" should be "value""#)),
         _ if is_ok => outcome_of_success(workload, operation, response.value).map_err(invalid),
+        ("mismatch", _) if operation.expected_and_new().is_some() => {
+            Ok(Attempt::Mismatch { found: response.value })
+        }
+        ("mismatch", _) => Err(invalid("only a cas can have a mismatch")),
         ("fail", _) if operation.expected_and_new().is_some() && message.is_none() => {
-            Ok(cas_mismatch())
+            Ok(unchecked_refusal())
         }
         ("fail", _) => Ok(Attempt::Refused(why())),
         ("info", _) => Ok(Attempt::Unsure(why())),
@@ -133,7 +137,7 @@ pub(super) fn parse_response(
         ("error", Some(20)) if workload.is_read(operation) => {
             outcome_of_success(workload, operation, Some(Value::Nil)).map_err(invalid)
         }
-        ("error", Some(22)) => Ok(cas_mismatch()),
+        ("error", Some(22)) => Ok(unchecked_refusal()),
         ("error", Some(10 | 12 | 14 | 20 | 21 | 30)) => Ok(Attempt::Refused(why())),
         ("error", _) => Ok(Attempt::Unsure(why())),
         _ => Err(invalid(r#"unknown "type""#)),
@@ -143,7 +147,7 @@ pub(super) fn parse_response(
 
 #[cfg(test)]
 mod tests {
-    use rashomon_harness::internal::client::cas_mismatch;
+    use rashomon_harness::internal::client::unchecked_refusal;
     use rashomon_harness::plan::WorkloadName;
     use rashomon_nemesis::Node;
 
@@ -193,8 +197,14 @@ mod tests {
                 r#"{"type":"error","code":0,"text":"slow"}"#,
                 Attempt::Unsure("slow".into()),
             ),
-            ("cas x 5 6", r#"{"type":"error","code":22,"text":"no"}"#, cas_mismatch()),
-            ("cas x 5 6", r#"{"type":"fail"}"#, cas_mismatch()),
+            ("cas x 5 6", r#"{"type":"error","code":22,"text":"no"}"#, unchecked_refusal()),
+            ("cas x 5 6", r#"{"type":"mismatch"}"#, Attempt::Mismatch { found: None }),
+            (
+                "cas x 5 6",
+                r#"{"type":"mismatch","value":4}"#,
+                Attempt::Mismatch { found: Some(Value::Int(4)) },
+            ),
+            ("cas x 5 6", r#"{"type":"fail"}"#, unchecked_refusal()),
             (
                 "write x 5",
                 r#"{"type":"elsewhere","leader":"n2","error":"ask n2"}"#,
@@ -214,6 +224,7 @@ mod tests {
             r#"{"value":5}"#,
             r#"{"type":"okay","value":5}"#,
             r#"{"type":"write_ok"}"#,
+            r#"{"type":"mismatch"}"#,
             r#"{"type":"ok"}"#,
             r#"{"type":"ok","value":5,"in_reply_to":2}"#,
         ] {

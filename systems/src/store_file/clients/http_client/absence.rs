@@ -11,7 +11,7 @@ use rashomon_harness::embedded::Attempt;
 use rashomon_harness::internal::client::Endpoint;
 use rashomon_harness::operation::Operation;
 
-use super::super::response::{Condition, Response};
+use super::super::response::{Condition, Evaluation, Response};
 use super::super::smoke_test::{RETRY_DELAY, SMOKE_TEST_KEY, VISIBILITY_TIMEOUT};
 use super::HttpConnection;
 
@@ -40,7 +40,7 @@ impl Absence<'_> {
                 Absence::Certain => true,
                 Absence::Impossible => false,
                 Absence::Like(sample) if nil.tests_absence() => words(sample) == words(response),
-                Absence::Like(sample) => rejection.holds(sample, name),
+                Absence::Like(sample) => rejection.evaluate(sample, name) == Evaluation::Holds,
                 Absence::Unknown => !nil.tests_absence(),
             }
     }

@@ -3,8 +3,8 @@
 use std::fmt;
 
 use rashomon_checker::history::Value;
-use rashomon_checker::internal::consistency::objects::MISMATCH;
 use rashomon_harness::embedded::Attempt;
+use rashomon_harness::internal::client::unchecked_refusal;
 use rashomon_harness::internal::operation::transaction::TRANSACTION;
 use rashomon_harness::internal::system::client_state::ClientProblem;
 use rashomon_harness::internal::system::client_state::ProblemEffect;
@@ -14,7 +14,7 @@ use rashomon_nemesis::Node;
 use reqwest::header::LOCATION;
 
 use super::super::outcome::{outcome_of_success, returns_value};
-use super::super::response::{BodyDoubt, Condition, Response};
+use super::super::response::{BodyDoubt, Condition, Evaluation, Response};
 use super::super::written_values::WrittenValues;
 use super::absence::Absence;
 use crate::store_file::format::file::File;
@@ -24,6 +24,8 @@ pub(super) const AMBIGUOUS_REDIRECT: &str = "a redirect left a write indetermina
 const NO_LENGTH: &str = "a response had neither Content-Length nor chunked encoding";
 const NOT_JSON: &str = "a response was not valid JSON, and so was not used";
 const ONLY_ACCEPTED: &str = "status 202 left an operation indeterminate";
+const UNUSUAL_FORM: &str =
+    "an update got another answer than in the smoke test, and so is indeterminate";
 const TWO_VALUES: &str = "a result could mean two written values, and so was not used";
 /// The problems of responses that may come from a store which is serving.
 pub(super) const UNUSED_ANSWERS: [&str; 3] = [NOT_JSON, ONLY_ACCEPTED, TWO_VALUES];
@@ -116,6 +118,8 @@ pub(super) struct Rules<'a> {
     pub(super) request: &'a Request,
     pub(super) absence: Absence<'a>,
     pub(super) written: &'a WrittenValues,
+    /// Whether the response looks like the smoke test's acknowledgements, if there were any.
+    pub(super) has_usual_form: bool,
 }
 
 impl<'a> Rules<'a> {
@@ -139,20 +143,19 @@ impl<'a> Rules<'a> {
         leader: Option<Node>,
     ) -> Result<Classified, ClientProblem> {
         let Rules { file, workload, request, absence, .. } = *self;
-        // A server that fails after sending its headers leaves an empty body, even if it survives.
-        // Such a body is no evidence that a field is absent.
-        let is_blank = !response.has_length && response.body.as_str() == Some("");
-        let cut =
-            is_blank.then(|| Response { doubt: Some(BodyDoubt::MayBeCut), ..response.clone() });
-        let doubt = |it: &Condition| {
-            it.doubt(cut.as_ref().filter(|_| it.holds(response, name)).unwrap_or(response))
-        };
+        // Fails if no condition of the lists holds, and one cannot be evaluated.
         let matches = |list: &'static str, lists: &[&'a [Condition]]| {
-            let conditions = || lists.iter().copied().flatten();
-            let holding = conditions()
-                .filter(|condition| doubt(condition).is_none() && condition.holds(response, name));
-            let found: Vec<Match> = holding.map(|condition| Match { list, condition }).collect();
-            match conditions().find_map(doubt).filter(|_| found.is_empty()) {
+            let evaluate = if list == "ok" { Condition::confirms } else { Condition::evaluate };
+            let mut found = Vec::new();
+            let mut doubt = None;
+            for condition in lists.iter().copied().flatten() {
+                match evaluate(condition, response, name) {
+                    Evaluation::Holds => found.push(Match { list, condition }),
+                    Evaluation::Fails => {}
+                    Evaluation::Unknown(why) => doubt = doubt.or(Some(why)),
+                }
+            }
+            match doubt.filter(|_| found.is_empty()) {
                 Some(doubt) => Err(problem_of(doubt)),
                 None => Ok(found),
             }
@@ -197,15 +200,21 @@ impl<'a> Rules<'a> {
             return Ok(classified);
         }
         let successes = matches("ok", &[&request.ok]);
-        let mut is_mismatch = false;
+        let is_cas = operation.expected_and_new().is_some();
+        let mut is_comparison = false;
         let rejection = if let Some(redirect) = redirects?.first() {
             Some((*redirect, elsewhere()))
+        } else if let Some(mismatch) = matches("mismatch", &[&request.mismatch])?.first() {
+            is_comparison = true;
+            Some((*mismatch, Attempt::Mismatch { found: None }))
         } else if let Some(failure) = failures?.first() {
-            is_mismatch = operation.expected_and_new().is_some()
-                && !matches("fail", &[&request.fail])?.is_empty();
-            let why =
-                if is_mismatch { format!("{MISMATCH}another one") } else { response.summary() };
-            Some((*failure, Attempt::Refused(why)))
+            is_comparison = is_cas && !matches("fail", &[&request.fail])?.is_empty();
+            let refusal = if is_comparison {
+                unchecked_refusal()
+            } else {
+                Attempt::Refused(response.summary())
+            };
+            Some((*failure, refusal))
         } else {
             None
         };
@@ -214,7 +223,7 @@ impl<'a> Rules<'a> {
             let contradicts = |ok: &&Match| {
                 ok.condition.narrows(rejection.condition)
                     || ok.condition.tests_body()
-                        && !is_mismatch
+                        && !is_comparison
                         && !rejection.condition.narrows(ok.condition)
             };
             return Ok(match successes.iter().flatten().find(contradicts) {
@@ -228,6 +237,17 @@ impl<'a> Rules<'a> {
             return Ok(Classified::by(ok, self.outcome_of_success(operation, response)?));
         }
         let attempt = match response.status {
+            200..=299 if request.ok.is_empty() && !self.has_usual_form => {
+                return Err(ClientProblem {
+                    what: UNUSUAL_FORM,
+                    detail: format!(
+                        "as in {}; list it in `ok`, `fail`, `elsewhere` or `info` of `[{}]`",
+                        response.summary(),
+                        file.table_name(operation)
+                    ),
+                    effect: ProblemEffect::Harmless,
+                });
+            }
             200..=299 if request.ok.is_empty() => {
                 let attempt = self.outcome_of_success(operation, response)?;
                 return Ok(Classified::by("the default `2xx` in `ok`", attempt));
@@ -253,10 +273,13 @@ impl<'a> Rules<'a> {
     /// Returns whether `response` satisfies a condition that names the status [`ACCEPTED`].
     fn is_accepted_named(&self, response: &Response, name: &dyn Fn(&str) -> String) -> bool {
         let Rules { file, request, .. } = *self;
-        let own = [&request.ok, request.nil(), &request.fail, &request.elsewhere];
+        let own =
+            [&request.ok, request.nil(), &request.mismatch, &request.fail, &request.elsewhere];
         let mut conditions = own.into_iter().chain([&file.fail[..], &file.elsewhere]).flatten();
-        conditions
-            .any(|condition| condition.names_status(ACCEPTED) && condition.holds(response, name))
+        conditions.any(|condition| {
+            condition.names_status(ACCEPTED)
+                && condition.evaluate(response, name) == Evaluation::Holds
+        })
     }
 
     /// Returns the problem of a status [`ACCEPTED`] that `ok` does not name, with the line to add.
@@ -359,7 +382,6 @@ impl<'a> Rules<'a> {
 
 #[cfg(test)]
 mod tests {
-    use rashomon_checker::internal::consistency::objects::MISMATCH;
     use rashomon_harness::plan::WorkloadName;
     use rashomon_nemesis::Node;
 
@@ -399,6 +421,7 @@ value = "/steps"
             request,
             absence: Absence::Unknown,
             written: &WrittenValues::default(),
+            has_usual_form: true,
         };
         rules
             .try_classify(&operation, (response, &|_| String::new()), Some(Node(2)))
@@ -447,7 +470,11 @@ value = "/steps"
             done(steps)
         );
         let refused = classify_test_response("cas x 5 6", 200, r#"{"done":false}"#);
-        assert!(matches!(refused, Some(Attempt::Refused(why)) if why.starts_with(MISMATCH)));
+        assert_eq!(refused, Some(unchecked_refusal()));
+        let lists = "ok = ['/header']; mismatch = ['no /done']; fail = ['409']";
+        let attempt = |response| classify_by(lists, "cas x 5 6", response, None).attempt;
+        assert_eq!(attempt(r#"200 {"header":1}"#), Attempt::Mismatch { found: None });
+        assert_eq!(attempt(r#"409 {"done":0}"#), unchecked_refusal());
         for update in ["write x 5", "cas x 5 6"] {
             let full = classify_test_response(update, 200, r#"{"error":"full"}"#);
             assert!(
@@ -480,6 +507,7 @@ value = "/steps"
             request,
             absence,
             written: &WrittenValues::default(),
+            has_usual_form: true,
         };
         rules.classify(&operation, (&parse(response), &|_| String::new()), None)
     }
@@ -628,6 +656,7 @@ value = "/steps"
                 request,
                 absence: Absence::Unknown,
                 written: &WrittenValues::default(),
+                has_usual_form: true,
             };
             let outcome = rules
                 .try_classify(&operation, (&response, &|_| String::new()), None)

@@ -5,6 +5,7 @@
 //! TLS handshake failed, and a redirect sends the client to another node, unless it may follow a write.
 
 mod absence;
+mod acknowledgements;
 mod body;
 mod classify;
 
@@ -15,7 +16,6 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use rashomon_checker::history::Value;
-use rashomon_checker::internal::consistency::objects::MISMATCH;
 use rashomon_checker::internal::history::value::exact_json;
 use rashomon_harness::embedded::Attempt;
 use rashomon_harness::internal::client::connection::{Connection, NO_VERSION, SessionKind};
@@ -41,9 +41,10 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use super::client_program::MAX_FINAL_READ_ERRORS;
+use super::outcome::returns_value;
 use super::response::Response;
 use super::response::body_form::BodyForm;
-use super::smoke_test::is_smoke_test;
+use super::smoke_test::{SMOKE_TEST_MESSAGE, is_smoke_test};
 use super::tls::{RunCertificates, url_host};
 use super::written_values::WrittenValues;
 use crate::client::tls::HttpsClient;
@@ -54,6 +55,7 @@ use crate::store_file::format::file::request::Request;
 use crate::store_file::format::ports::owner_on_localhost;
 use crate::store_file::format::template::{node_placeholder_value, operation_placeholder_value};
 use absence::Absence;
+use acknowledgements::Acknowledgements;
 use classify::{Classified, Rules};
 
 /// Timeout for connecting to a node.
@@ -75,8 +77,7 @@ pub(crate) struct Http {
     /// The store's response for an absent key, once the smoke test has seen it.
     absent: Arc<OnceLock<Response>>,
     pub(crate) written: WrittenValues,
-    /// For the table of each update, whether its first acknowledgement was a JSON object.
-    acknowledges_in_json: Arc<Mutex<BTreeMap<String, bool>>>,
+    acknowledgements: Acknowledgements,
 }
 
 /// The reason why a request has no usable response.
@@ -121,7 +122,7 @@ impl Http {
             handshake_timeout: (operation_timeout * 3 / 4).max(CONNECT_TIMEOUT),
             has_answered: Arc::default(),
             absent: Arc::default(),
-            acknowledges_in_json: Arc::default(),
+            acknowledgements: Acknowledgements::default(),
             written: WrittenValues::default(),
         })
     }
@@ -412,7 +413,7 @@ impl HttpConnection {
             .expected_and_new()
             .is_some_and(|(old, _)| exact_json::canonical(old) != exact_json::canonical(&found))
         {
-            return Err(Attempt::Refused(format!("{MISMATCH}{found}")));
+            return Err(Attempt::Mismatch { found: Some(found) });
         }
         let version = request.version.as_ref().and_then(|version| version.text(&response));
         // A key that does not exist yet has version 0.
@@ -456,24 +457,31 @@ impl HttpConnection {
             operation_placeholder_value(&endpoint, operation, (version, self.request_id), name)
         };
         let leader = location.and_then(|it| self.redirect_target(&it));
+        let (table, key) = (file.table_name(operation), operation.key_name());
+        let known = &self.http.acknowledgements;
+        // A single word, such as `OK`, is the store's own answer.
+        let is_message = response.form == BodyForm::PlainText && response.text.trim().contains(' ');
+        if is_message && response.status < 300 && known.are_json_objects(&table) {
+            response.form = BodyForm::Malformed;
+        }
+        let is_custom = self.workload.custom().is_some();
+        let is_sample = is_smoke_test(operation) || operation.value == SMOKE_TEST_MESSAGE;
         let rules = Rules {
             file: &file,
             workload: self.workload,
             request,
             absence,
             written: &self.http.written,
+            has_usual_form: is_sample
+                || returns_value(self.workload, operation)
+                || known.resemble(&table, &key, &response),
         };
-        let table = file.table_name(operation);
-        let in_json =
-            || self.http.acknowledges_in_json.lock().unwrap_or_else(PoisonError::into_inner);
-        // A single word, such as `OK`, is the store's own answer.
-        let is_message = response.form == BodyForm::PlainText && response.text.trim().contains(' ');
-        if is_message && response.status < 300 && in_json().get(&table) == Some(&true) {
-            response.form = BodyForm::Malformed;
-        }
         let mut classified = rules.classify(operation, (&response, &name), leader);
-        if matches!(classified.attempt, Attempt::Done(_)) && !self.workload.is_read(operation) {
-            in_json().entry(table).or_insert(response.body.is_object());
+        let is_acknowledged =
+            matches!(classified.attempt, Attempt::Done(_)) && !self.workload.is_read(operation);
+        // The smoke test of a custom workload may not reach every operation.
+        if is_acknowledged && (is_sample || is_custom && !known.has_sample(&table)) {
+            known.learn(&table, &key, &response);
         }
         let excerpt = response.excerpt(MAX_SAVED_CHARS);
         transcript::note_response(format_args!("{excerpt}, which matches {}", classified.rule));
@@ -596,6 +604,10 @@ impl Connection for HttpConnection {
 
     fn session(&mut self, _endpoint: Endpoint) -> SessionKind {
         SessionKind::AtNode
+    }
+
+    fn compares_versions(&mut self) -> bool {
+        self.http.file.cas.as_ref().is_some_and(|request| request.uses_placeholder("version"))
     }
 
     fn smoke_test_response(&mut self) -> Option<String> {

@@ -173,6 +173,15 @@ pub(crate) struct Condition {
     body: BodyCondition,
 }
 
+/// The result of testing a response for a condition.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Evaluation {
+    Holds,
+    Fails,
+    /// The result depends on a part of the response that cannot be used.
+    Unknown(BodyDoubt),
+}
+
 #[derive(Clone, Debug)]
 enum BodyCondition {
     Anything,
@@ -183,6 +192,9 @@ enum BodyCondition {
     /// Two locations in the response hold the same value.
     Same(Pointer, Pointer),
 }
+
+/// The statuses of a condition that names none.
+const ANY_STATUS: RangeInclusive<u16> = 0..=u16::MAX;
 
 /// The syntax hint in the error for an invalid condition.
 const SYNTAX_HINT: &str = "expected an HTTP status such as `409` or `5xx`, or a test of the body: \
@@ -196,7 +208,7 @@ impl Condition {
         let (first, others) = text.split_once(' ').unwrap_or((text, ""));
         let (status, rest) = match parse_status_range(first) {
             Some(status) => (status, others.trim()),
-            None => (0..=u16::MAX, text),
+            None => (ANY_STATUS, text),
         };
         let invalid = || format!("invalid condition {text:?}: {SYNTAX_HINT}");
         let body = if rest.is_empty() && !text.is_empty() {
@@ -220,10 +232,46 @@ impl Condition {
         Ok(Condition { text: text.to_owned(), status, body })
     }
 
-    /// Returns the reason why the condition cannot be evaluated for `response`, if there is one.
-    pub(crate) fn doubt(&self, response: &Response) -> Option<BodyDoubt> {
+    /// Tests `response`. `resolve` fills in placeholders.
+    pub(crate) fn evaluate(
+        &self,
+        response: &Response,
+        resolve: &dyn Fn(&str) -> String,
+    ) -> Evaluation {
+        if !self.status.contains(&response.status) {
+            return Evaluation::Fails;
+        }
+        if let Some(doubt) = self.doubt(response) {
+            return Evaluation::Unknown(doubt);
+        }
+        if !self.matches_body(response, resolve) {
+            return Evaluation::Fails;
+        }
+        // A server that fails after sending its headers leaves an empty body, even if it survives.
+        if !response.has_length && response.body.as_str() == Some("") {
+            let cut = Response { doubt: Some(BodyDoubt::MayBeCut), ..response.clone() };
+            return self.doubt(&cut).map_or(Evaluation::Holds, Evaluation::Unknown);
+        }
+        Evaluation::Holds
+    }
+
+    /// Like [`Self::evaluate`], for a condition that means success. An error lacks most fields, so
+    /// a missing one confirms nothing, unless the condition names the error's status.
+    pub(crate) fn confirms(
+        &self,
+        response: &Response,
+        resolve: &dyn Fn(&str) -> String,
+    ) -> Evaluation {
+        let is_unnamed_error = response.status >= 400 && self.status == ANY_STATUS;
+        match is_unnamed_error && matches!(self.body, BodyCondition::Lacks(_)) {
+            true => Evaluation::Fails,
+            false => self.evaluate(response, resolve),
+        }
+    }
+
+    /// Returns the reason why the body of `response` cannot be tested, if there is one.
+    fn doubt(&self, response: &Response) -> Option<BodyDoubt> {
         match &self.body {
-            _ if !self.status.contains(&response.status) => None,
             BodyCondition::Anything => None,
             BodyCondition::Lacks(pointer)
                 if pointer.is_field() && response.form != BodyForm::Parsed =>
@@ -278,15 +326,11 @@ impl Condition {
             && other.status.contains(self.status.end())
     }
 
-    /// Whether `response` satisfies the condition. `resolve` fills in placeholders.
-    pub(crate) fn holds(&self, response: &Response, resolve: &dyn Fn(&str) -> String) -> bool {
-        let body_matches = match &self.body {
+    fn matches_body(&self, response: &Response, resolve: &dyn Fn(&str) -> String) -> bool {
+        match &self.body {
             BodyCondition::Anything => true,
             BodyCondition::Has(pointer) => pointer.find(response).is_some(),
-            BodyCondition::Lacks(pointer) => {
-                pointer.find(response).is_none()
-                    && pointer.doubt(response) != Some(BodyDoubt::NotJson)
-            }
+            BodyCondition::Lacks(pointer) => pointer.find(response).is_none(),
             BodyCondition::Equals(pointer, expected) => {
                 let expected = expected.fill(resolve);
                 let unquoted = expected.strip_prefix('"').and_then(|rest| rest.strip_suffix('"'));
@@ -301,8 +345,7 @@ impl Condition {
             BodyCondition::Same(one, other) => {
                 one.find(response).is_some() && one.text(response) == other.text(response)
             }
-        };
-        self.status.contains(&response.status) && body_matches
+        }
     }
 }
 
@@ -366,17 +409,40 @@ mod tests {
             ("/error = ^= ex", false),
         ] {
             let condition = Condition::parse(text).expect(text);
-            assert_eq!(condition.holds(&response, &name), holds, "{text}");
+            assert_eq!(condition.evaluate(&response, &name) == Evaluation::Holds, holds, "{text}");
         }
         let whole = Condition::parse("= false").expect("a condition on the whole body");
-        assert!(whole.holds(&Response::new(200, "false\n"), &name));
+        assert_eq!(whole.evaluate(&Response::new(200, "false\n"), &name), Evaluation::Holds);
         let prefix = Condition::parse("200 ^= Error: a=b").expect("a prefix of the whole body");
-        assert!(prefix.holds(&Response::new(200, "Error: a=b is locked"), &name));
+        assert_eq!(
+            prefix.evaluate(&Response::new(200, "Error: a=b is locked"), &name),
+            Evaluation::Holds
+        );
         let invalid_tests = ["^=", "/error ~= (", "error ^= x", "no /error ~= x"];
         for text in
             ["", "error", "99", "= {adress}", "no error", "7xx"].iter().chain(&invalid_tests)
         {
             assert!(Condition::parse(text).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_missing_field_confirms_only_a_readable_answer() {
+        let unknown = Evaluation::Unknown(BodyDoubt::NotJson);
+        for (condition, status, body, expected) in [
+            ("no /error", 200, "{}", Evaluation::Holds),
+            ("no /error", 204, "", Evaluation::Holds),
+            ("no /error", 200, "try again", unknown.clone()),
+            ("no /error", 500, "Internal Server Error", Evaluation::Fails),
+            ("no /error", 503, "", Evaluation::Fails),
+            ("no /error", 503, r#"{"message":"busy"}"#, Evaluation::Fails),
+            ("409 no /error", 409, "{}", Evaluation::Holds),
+            ("409 no /error", 409, "Conflict", unknown),
+        ] {
+            let response = Response::new(status, body);
+            let found =
+                Condition::parse(condition).unwrap().confirms(&response, &|_| String::new());
+            assert_eq!(found, expected, "{condition}: {status} {body}");
         }
     }
 

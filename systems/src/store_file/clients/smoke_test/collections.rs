@@ -2,6 +2,7 @@
 //! writing a key and reading it back.
 
 use rashomon_checker::history::Value;
+use rashomon_checker::internal::history::mismatch::ANOTHER_VALUE;
 use rashomon_harness::internal::operation::functions::{field, transfer};
 use rashomon_harness::internal::workload::transactions::bank::ACCOUNTS;
 use rashomon_harness::operation::{Operation, Outcome};
@@ -77,6 +78,7 @@ impl SmokeTest<'_> {
                     Outcome::Ok(found) => {
                         setup_error(&format!("after `{enqueue}`, `{consume}` returns {found}"))
                     }
+                    Outcome::Mismatch { .. } => never_succeeded_error(&consume, ANOTHER_VALUE),
                     Outcome::Fail(why) | Outcome::Info(why) => {
                         never_succeeded_error(&consume, &why)
                     }
@@ -135,6 +137,9 @@ impl SmokeTest<'_> {
                 Outcome::Info(_) => return self.retry_until_definite(operation).await.map(drop),
                 Outcome::Fail(why) if !self.wait_for_retry().await => {
                     return Err(never_succeeded_error(operation, &why));
+                }
+                Outcome::Mismatch { .. } => {
+                    return Err(never_succeeded_error(operation, ANOTHER_VALUE));
                 }
                 Outcome::Fail(_) => {}
             }

@@ -16,8 +16,8 @@ pub(crate) mod survey;
 use std::time::{Duration, Instant};
 
 use rashomon_checker::history::Value;
+use rashomon_checker::internal::history::mismatch;
 use rashomon_harness::internal::client::TIMEOUT;
-use rashomon_harness::internal::operation::mismatch::is_mismatch;
 use rashomon_harness::internal::operation::transaction::{Step, TRANSACTION, steps};
 use rashomon_harness::internal::plan::capabilities::MissingOperation;
 use rashomon_harness::operation::{Operation, Outcome};
@@ -67,7 +67,10 @@ pub(crate) async fn run(
         false => None,
     };
     if workload.name == "delete" {
-        test.retry_until_ok(&Operation::new("write", SMOKE_TEST_KEY.into(), Value::Nil)).await?;
+        let delete = Operation::new("write", SMOKE_TEST_KEY.into(), Value::Nil);
+        test.retry_until_ok(&delete).await?;
+        // A store may acknowledge the deletion of an absent key in other words.
+        test.client.perform(&delete).await;
     }
     Ok(missing)
 }
@@ -279,6 +282,7 @@ impl SmokeTest<'_> {
                     }
                     continue;
                 }
+                Outcome::Mismatch { found } => mismatch::error_code(found.as_ref()),
                 Outcome::Fail(why) | Outcome::Info(why) => why,
             };
             // An earlier error from the node is more informative than a final timeout.
@@ -356,7 +360,7 @@ impl SmokeTest<'_> {
         let mut rejections = 0;
         while let Err(why) = self.retry_until_definite(&cas(7, 8)).await? {
             rejections += 1;
-            if is_mismatch(&why) || self.read_until(|_| true).await? != Value::Int(7) {
+            if mismatch::is_error_code(&why) || self.read_until(|_| true).await? != Value::Int(7) {
                 return Ok(None);
             }
             if rejections == CAS_REJECTIONS {
@@ -382,8 +386,8 @@ impl SmokeTest<'_> {
         if self.read_until(|value| *value == Value::Int(9)).await? != Value::Int(8) {
             return Ok(());
         }
-        let hint = "set `fail` in `[cas]` to the responses that mean a mismatch, \
-                        or return `fail` from the client";
+        let hint = "set `mismatch` in `[cas]` to the responses that mean a mismatch, \
+                        or return `mismatch` from the client";
         Err(setup_error(&format!(
             "a compare-and-set that expects 7 reports success although the value is 8: {hint}"
         )))
@@ -405,6 +409,9 @@ impl SmokeTest<'_> {
         loop {
             match self.perform(operation).await {
                 Outcome::Ok(value) => return Ok(Ok(value)),
+                Outcome::Mismatch { found } => {
+                    return Ok(Err(mismatch::error_code(found.as_ref())));
+                }
                 Outcome::Fail(why) => return Ok(Err(why)),
                 Outcome::Info(why) if !self.wait_for_retry().await => {
                     return Err(never_succeeded_error(operation, &why));
@@ -434,6 +441,9 @@ impl SmokeTest<'_> {
                 Outcome::Ok(value) => setup_error(&format!(
                     "`{operation}` must return {expected}, but returns {value}"
                 )),
+                Outcome::Mismatch { .. } => {
+                    never_succeeded_error(operation, mismatch::ANOTHER_VALUE)
+                }
                 Outcome::Fail(why) | Outcome::Info(why) => never_succeeded_error(operation, &why),
             };
             if !self.wait_for_retry().await {
@@ -485,7 +495,6 @@ fn setup_error(why: &str) -> SystemError {
 mod tests {
     use std::collections::BTreeMap;
 
-    use rashomon_checker::internal::consistency::objects::MISMATCH;
     use rashomon_harness::internal::client::TIMEOUT;
     use rashomon_harness::internal::plan::capabilities::MissingOperation;
     use rashomon_harness::operation::Answer;
@@ -615,7 +624,7 @@ mod tests {
         for (cas_rejections, is_missing) in [
             ((0, ""), false),
             ((CAS_REJECTIONS - 1, "no leader"), false),
-            ((u32::MAX, MISMATCH), false),
+            ((u32::MAX, mismatch::ANOTHER_VALUE), false),
             ((u32::MAX, "unknown operation"), true),
         ] {
             let mut client = MockClient { cas_rejections, ..MockClient::default() };

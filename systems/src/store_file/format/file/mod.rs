@@ -299,7 +299,7 @@ pub(crate) struct File {
     delete: Option<Request>,
     /// The HTTP request for the `cas` (compare-and-set) operation. Without it, clients only read and
     /// write.
-    cas: Option<Request>,
+    pub(crate) cas: Option<Request>,
     /// The HTTP request for the `append` operation.
     append: Option<Request>,
     /// The HTTP request for the `add` operation.

@@ -32,13 +32,18 @@ pub(crate) struct Request {
     /// it first. A missing version counts as 0.
     pub(crate) version: Option<Pointer>,
     /// Responses which mean that the key has no value. The conditions are tried in the order `info`,
-    /// `nil`, `elsewhere`, `fail`, `ok`. An empty list says that an absent key looks like an error.
+    /// `nil`, `elsewhere`, `mismatch`, `fail`, `ok`. An empty list says that an absent key looks like an error.
     pub(crate) nil: Option<Vec<Condition>>,
-    /// Responses which mean success. If empty, any 2xx status but 202 does.
+    /// Responses which mean success. If empty, any 2xx status but 202 does, provided that the response
+    /// to an update has the same form as in the smoke test.
     #[serde(default)]
     pub(crate) ok: Vec<Condition>,
+    /// Responses to a `cas` which mean that the key had another value, or another version. They are
+    /// checked like reads, so a response that may also mean contention belongs in `fail`.
+    #[serde(default)]
+    pub(crate) mismatch: Vec<Condition>,
     /// Responses which mean that the operation definitely failed, in addition to the top-level
-    /// `fail`. For `cas`, they mean that the key had another value.
+    /// `fail`.
     #[serde(default)]
     pub(crate) fail: Vec<Condition>,
     /// Responses which mean that the operation failed at this node and should be retried at
