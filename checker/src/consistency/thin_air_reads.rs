@@ -4,6 +4,8 @@
 //! This is the weakest guarantee. It forbids Adya's G1a (aborted reads) for single operations, and
 //! *thin-air reads* (Bouajjani et al., "On Verifying Causal Consistency", POPL 2017).
 
+use std::iter;
+
 use super::check::ResultAccumulator;
 use super::objects::{DataType, Object, ObjectsByKey, OperationSpan, Read, Write};
 use super::possible_sums::{PossibleSums, TOO_MANY_SUMS};
@@ -92,7 +94,8 @@ fn check_counter(
     crate::common::sort::by_key(&mut reads, |read| read.span.ret);
     let mut additions = object.writes.iter().peekable();
     let mut sums = PossibleSums::new(0);
-    let read = reads.into_iter().find(|read| {
+    let unusual = reads_with_unusual_sums(object, &reads);
+    let read = unusual.into_iter().find(|read| {
         while let Some(addition) = additions.next_if(|write| write.span.call < read.span.ret) {
             sums.add_optional(addition.amount);
         }
@@ -113,4 +116,39 @@ fn check_counter(
     };
     let (reader, prefix) = (objects.describe(read.span.id), objects.key_prefix(object));
     Some(Violation::new(format!("{prefix}{reader}, but {why}"), vec![read.span.id]))
+}
+
+/// Returns the `reads`, which are in the order of their completions, whose value may not be the sum
+/// of the additions that had completed and some of the others. That is the usual case, and is far
+/// quicker to test than every subset.
+fn reads_with_unusual_sums<'a, 'h>(
+    object: &Object<'h>,
+    reads: &[&'a Read<'h>],
+) -> Vec<&'a Read<'h>> {
+    /// Maximum number of additions whose subsets are tried for one read.
+    const MAX_OPEN: usize = 32;
+    // For each read, the earliest invocation of it or a later one.
+    let mut earliest: Vec<u32> = reads.iter().map(|read| read.span.call).collect();
+    for index in (1..earliest.len()).rev() {
+        earliest[index - 1] = earliest[index - 1].min(earliest[index]);
+    }
+    let mut additions = object.writes.iter().peekable();
+    let mut open = Vec::new();
+    let mut completed = 0;
+    let mut unusual = Vec::new();
+    for (position, (read, earliest)) in reads.iter().zip(earliest).enumerate() {
+        open.extend(iter::from_fn(|| additions.next_if(|write| write.span.call < read.span.ret)));
+        let ended = open.extract_if(.., |write| write.span.ret < earliest);
+        completed += ended.map(|write| write.amount).sum::<i128>();
+        if open.len() > MAX_OPEN {
+            unusual.extend(&reads[position..]);
+            break;
+        }
+        let mut sums = PossibleSums::new(completed);
+        open.iter().for_each(|write| sums.add_optional(write.amount));
+        if sums.contains(read.number) != Some(true) {
+            unusual.push(*read);
+        }
+    }
+    unusual
 }

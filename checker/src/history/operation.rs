@@ -13,7 +13,7 @@ use std::borrow::Borrow;
 use std::fmt;
 use std::sync::Arc;
 
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 use serde::{Deserialize, Serialize};
 
 use super::event::Event;
@@ -131,6 +131,8 @@ pub struct History {
     /// For each function, the meaning with which the model `kv` checks its results. `None` until a
     /// check has chosen the meanings, and empty if no result is checked.
     pub(crate) result_meanings: Option<Vec<Option<Meaning>>>,
+    /// The words for an outcome that are checked as results, because they were written as values.
+    pub(crate) written_words: FxHashSet<ValueId>,
 }
 
 /// What an update of a key returns.

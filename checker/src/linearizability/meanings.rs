@@ -3,7 +3,9 @@
 use super::verdict::Verdict;
 use crate::history::operation::{History, Meaning};
 use crate::model::built_in::{Model, UpdateResults};
-use crate::model::objects::kv::results::{empty_deletes, possible_meanings, stated_meanings};
+use crate::model::objects::kv::results::{
+    empty_deletes, possible_meanings, stated_meanings, written_words,
+};
 
 /// The check that decides, of those with different meanings.
 pub(crate) struct Interpreted<T> {
@@ -64,6 +66,7 @@ fn with_meanings(history: &History, meanings: Vec<Option<Meaning>>) -> History {
     if meanings.iter().all(Option::is_none) {
         empty_deletes(history).into_iter().for_each(|id| interpreted.forget_result(id));
     }
+    interpreted.written_words = written_words(history);
     interpreted.result_meanings = Some(meanings);
     interpreted
 }

@@ -84,7 +84,7 @@ fn each_flag_of_a_doubt_or_a_hint_gives_its_verdict() {
         // Reads of nil, and words for it
         ("write 1 null; read null 1; read null null", Violation, &[Valid]),
         ("put 1 null; get null 1; get null null", Violation, &[Valid]),
-        (r#"read null "nil"; write 1 null; read null 1"#, Unknown, either),
+        (r#"write 1 null; read null 1; write null null; read null "nil""#, Unknown, either),
         (r#"write 1 null; read null "red wine""#, Violation, &[]),
         // Results of updates
         ("put 1 null; put 2 1; put 3 1; get null 3", Unknown, reverse),
@@ -119,6 +119,18 @@ fn each_flag_of_a_doubt_or_a_hint_gives_its_verdict() {
             Valid,
             &[],
         ),
+        (
+            r#"write 1 null "db":"a" "table":"a"; write 2 null "db":"a" "table":"b"; write 3 null "db":"b" "table":"a"; read null 1 "db":"a" "table":"a""#,
+            Unknown,
+            either,
+        ),
+        (r#"write 1 null "path":"/put"; read null 1 "path":"/get""#, Valid, &[]),
+        (r#"write 1 null "retried":false; read null 1; write 2 null "retried":true"#, Valid, &[]),
+        (
+            r#"write 1 null "retried":true; write 2 null "retried":false; write 3 null "status":503; read null 1"#,
+            Unknown,
+            &[Valid, Violation],
+        ),
         // Units of time
         ("grant 20 20; alive null true; alive null true; alive null false", Unknown, either),
         // Options of collections
@@ -129,6 +141,23 @@ fn each_flag_of_a_doubt_or_a_hint_gives_its_verdict() {
         ),
     ] {
         assert_verdicts(&Spec::new(), &records(operations), expected, with_flags);
+    }
+}
+
+#[test]
+fn a_stated_meaning_of_results_is_checked_or_undecided() {
+    for (results, guarantees, operations, expected) in [
+        ("old", "linearizable", r#"put "a" null; put "b" "a"; get null "b""#, Valid),
+        ("found", "linearizable", r#"put "a" null; put "b" "a"; get null "b""#, Unknown),
+        ("found", "linearizable", r#"put "a" null; put "b" null; get null "b""#, Unknown),
+        ("old", "sequential", r#"put "a" null; put "b" "a"; put "c" "a"; get null "c""#, Unknown),
+        ("old", "linearizable", r#"put "ok" null; put "failed" "ok"; put "x" "ok""#, Violation),
+        ("old", "linearizable", r#"get null "z"; put "a" "z"; put "b" "a"; get null "b""#, Unknown),
+    ] {
+        let model = format!("kv(results={results})").parse().unwrap();
+        let spec = Spec::new().model(Some(model)).guarantees(Some(guarantees.parse().unwrap()));
+        let report = check(&spec, &records(operations));
+        assert_eq!(report.verdict(), expected, "{results} {operations}: {}", report.why());
     }
 }
 
@@ -169,6 +198,13 @@ fn a_table_without_its_last_newline_is_doubtful_only_if_a_longer_cell_fits() {
 }
 
 #[test]
+fn a_table_that_ends_in_a_comma_may_have_lost_its_last_result() {
+    let table = "process,f,call,return,value\n0,write,1,2,1\n0,read,3,4,1\n1,read,5,6,";
+    assert_eq!(check(&Spec::new(), table).verdict(), Unknown);
+    assert_eq!(check(&Spec::new(), &format!("{table}\n")).verdict(), Violation);
+}
+
+#[test]
 fn an_impossible_date_or_a_mix_of_zones_is_an_error_with_its_line() {
     let with_date = |date: &str| {
         let text = format!(
@@ -200,6 +236,7 @@ fn a_requested_guarantee_is_checked_or_undecided() {
         .map(|power| format!(r#"increment {} null "type":"info""#, 2 * 3_i64.pow(power)))
         .collect();
     let timeout = r#"write 2 null "type":"info" "key":"y""#;
+    let other = r#"write 3 3 "key":"z"; read null 3 "key":"z""#;
     for (guarantees, text, expected) in [
         (
             "linearizable",
@@ -216,10 +253,21 @@ fn a_requested_guarantee_is_checked_or_undecided() {
         ),
         (
             "read-your-writes",
-            one_client(&format!("write 1 null; {timeout}; read null null")),
+            one_client(&format!("write 1 null; {other}; {timeout}; read null null")),
             Violation,
         ),
-        ("sequential", one_client(&format!("write 1 null; {timeout}; read null null")), Violation),
+        (
+            "sequential",
+            one_client(&format!("write 1 null; {other}; {timeout}; read null null")),
+            Violation,
+        ),
+        (
+            "linearizable",
+            records(
+                r#"read null {"a":5,"b":5}; transfer {"from":"a","to":"b","amount":2} null; read null {"a":5,"b":5}"#,
+            ),
+            Unknown,
+        ),
         (
             "sequential",
             one_client(r#"write 1 null; write 2 null "type":"info"; read null 1; read null 2"#),

@@ -370,7 +370,7 @@ fn errors_name_the_position_and_the_problem() {
 
 #[test]
 fn an_archive_is_named_as_one() {
-    let tar = [&[b'x'; 257][..], b"ustar\0"].concat();
+    let tar = [&[b'x'; 257][..], b"ustar\x0000"].concat();
     for (bytes, kind) in
         [(&b"PK\x03\x04\x00\xff\xfe"[..], "a zip archive"), (&tar, "a tar archive")]
     {

@@ -65,7 +65,7 @@ fn a_written_value_may_be_only_in_the_completion() {
 
 #[test]
 fn only_a_result_with_information_is_listed_as_unchecked() {
-    for result in ["1", "nil", "true", "\"OK\""] {
+    for result in ["1", "nil", "\"OK\""] {
         expect("", &format!("0 ok write 1 {result}; 0 ok read nil 1"), Valid, "");
     }
     expect("", "0 ok write 1 7; 0 ok read nil 1", Valid, "the result of `write` (line 2)");

@@ -124,8 +124,8 @@ fn every_subset_of_operations_matches_the_definition() {
             let engine = [None, Some(Engine::General)][seed as usize % 2];
             let options = Options { engine, ..Options::default() };
             let context = format!("seed {seed} of {functions:?}");
-            let verdict =
-                assert_matches_oracle(&history(&ops, None), &Model::KV, &options, &context);
+            let model = "kv(results=found)".parse().unwrap();
+            let verdict = assert_matches_oracle(&history(&ops, None), &model, &options, &context);
             assert_eq!(verdict, expected, "{context}");
             violations += u64::from(!expected);
         }

@@ -65,9 +65,8 @@ pub(super) const TOPICS: &[Topic] = topics! {
     "retried-tests":
         "A reason why your own tests gave no verdict: the test runner retried some without showing \
          their errors, which may have been violations."
-    "no-check, no-recovery":
-        "Reasons why your own tests gave no verdict: no command checked the store after its faults, \
-         or returned to the data that it had written before them."
+    "no-check":
+        "A reason why your own tests gave no verdict: no command checked the store after its faults."
     "client-problem, discarded-outcomes":
         "Reasons for an UNKNOWN verdict: your client program misbehaved, so some or all of its \
          results were not checked."

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use rashomon_checker::Spec;
 use rashomon_checker::history::Share;
+use rashomon_checker::internal::verdict::check::requests::complete_merged;
 use rashomon_harness::internal::migrate::{self, Upgrade};
 use rashomon_harness::internal::search::campaign::plan::Shard;
 use serde::{Deserialize, Serialize};
@@ -104,6 +105,9 @@ impl Work for ShardedCheckInput {
 /// Prints the merged results of shards, and returns the exit code.
 pub(in crate::cli) fn print_merged(merged: ShardResult<ShardedCheckInput>, json: bool) -> Exit {
     let (incomplete, mut checked) = (merged.incomplete(), merged.summary);
+    if let Ok(requested) = merged.work.guarantees.parse() {
+        complete_merged(&mut checked.report, requested);
+    }
     if let Some(finding) = incomplete {
         print_stderr!("{}", finding.message);
         checked.report.add(finding);

@@ -70,7 +70,7 @@ pub(crate) trait Work: PartialEq + fmt::Display + Serialize + DeserializeOwned {
 /// The result file of a finished shard, or several merged ones.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct ShardResult<W, S = <W as Work>::Summary> {
-    work: W,
+    pub(crate) work: W,
     shard: Shard,
     pub(crate) summary: S,
     /// The other shards that have been merged in, in ascending order.

@@ -107,6 +107,7 @@ impl RecordField {
 /// | `fail=ErrWrongLeader`, `nil=NotFound` | the meaning of a word in an outcome field or a result |
 /// | `outcome=reply`, `is-unknown=lost`, `is-ok=good`, `is-found=hit` | the fields that give the outcome |
 /// | `call-id=request` | the field that pairs a return with its call |
+/// | `ignore=retried` | a field that is neither an outcome nor a part of the key |
 /// | `time-unit=ms` | numeric times are in `s`, `ms`, `us` or `ns` |
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Mapping {
@@ -126,6 +127,8 @@ pub struct Mapping {
     pub(crate) keeps_delete_results: bool,
     /// The unit of numeric times, if it is given.
     pub(crate) unit: Option<TimeUnit>,
+    /// The unread fields that the user has declared irrelevant.
+    pub(crate) ignored: Vec<String>,
 }
 
 /// What the user says that a recorded word means.
@@ -172,6 +175,7 @@ impl FromStr for Mapping {
                 None if standard == "time-unit" => {
                     mapping.unit = Some(TimeUnit::from_name(recorded).ok_or_else(invalid)?);
                 }
+                None if standard == "ignore" => mapping.ignored.push(recorded.to_owned()),
                 None if standard == "nil" => {
                     mapping.types.push((Alias::Absent, recorded.to_owned()));
                 }

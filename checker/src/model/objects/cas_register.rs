@@ -130,9 +130,8 @@ impl<'a> RegisterDecoder<'a> {
         for operation in self.history.operations().filter(|it| it.outcome() == Outcome::Ok) {
             let shows_write = match self.decode(operation) {
                 Ok(Some(Read(value))) => value != initial && value != ValueId::NIL,
-                Ok(Some(Cas(expected, new))) => expected != initial || new != initial,
                 Ok(Some(CasMismatch(expected))) => expected == initial,
-                Ok(Some(Write(_))) => true,
+                Ok(Some(Write(_) | Cas(..))) => true,
                 Ok(Some(ReadUnknown) | None) | Err(_) => false,
             };
             if shows_write {

@@ -6,7 +6,7 @@ pub mod etcd_report;
 pub mod isolation;
 #[cfg(feature = "program")]
 mod program;
-mod requests;
+pub mod requests;
 pub mod self_checked;
 pub(crate) mod visibility;
 
@@ -382,9 +382,11 @@ impl Spec {
         }
         match subject {
             _ if history.is_empty() => {}
-            Some(Subject::Object(_)) | None => {
+            Some(Subject::Object(model)) => {
                 self.mark_uncheckable_requests(&mut report.guarantees);
+                self.add_unchecked_results(model, history, &mut report);
             }
+            None => self.mark_uncheckable_requests(&mut report.guarantees),
             Some(subject) => self.add_unchecked_requests(subject, &mut report.guarantees),
         }
         report.add_outcomes_and_findings(

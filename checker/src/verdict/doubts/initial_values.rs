@@ -8,10 +8,11 @@ use rustc_hash::{FxBuildHasher, FxHashMap, FxHashSet};
 
 use super::{Checked, Doubt, OtherReading, is_recorded_by_run};
 use crate::common::text::quote;
-use crate::history::operation::{History, NEVER, Operation, Outcome};
+use crate::history::operation::{History, Meaning, NEVER, Operation, Outcome};
 use crate::history::value::Value;
 use crate::history::value::intern::ValueId;
 use crate::model::built_in::{Model, NilRead};
+use crate::model::objects::kv::results::{has_meaningful_results, is_update, meaning_of};
 use crate::verdict::input::subject::Subject;
 
 /// A key, and for `multi-register` one of its registers.
@@ -95,6 +96,9 @@ fn accesses_by_register(history: &History) -> IndexMap<Register, Vec<Access<'_>>
             }
         };
         let (argument, result) = (operation.input_id(), operation.output_id());
+        if meaning_of(history, operation) == Some(Meaning::Old) {
+            add(None, AccessKind::Observation, result);
+        }
         match (operation.f(), values.items(argument)) {
             ("read" | "r" | "get", _) => add(None, AccessKind::Observation, result),
             ("cas", _) if operation.output() == Value::Bool(false) => {}
@@ -192,7 +196,9 @@ fn without_initial_values(
     };
     let (argument, result) = (operation.input(), operation.output());
     match (operation.f(), argument.as_list()) {
-        ("read" | "r" | "get", _) => Some([argument, without(None, &result)?]),
+        (f, _) if matches!(f, "read" | "r" | "get") || is_update(f) => {
+            Some([argument, without(None, &result)?])
+        }
         ("cas", Some([expected, new])) => {
             let pair = Value::list([without(None, expected)?, new.clone()]);
             let result = if result == argument { pair.clone() } else { result };
@@ -239,7 +245,8 @@ fn with_initial_values(
                 values.into_iter().filter_map(|(name, value)| Some((name?, value))).collect();
             Model::MultiRegister { initial, nil }
         }
-        _ if has("append") || has("delete") => return None,
+        // A register would leave the results of updates unchecked.
+        _ if has("append") || has("delete") || has_meaningful_results(history) => return None,
         (_, [(_, value)]) if has("cas") => Model::CasRegister { initial: value.clone(), nil },
         (_, [(_, value)]) => Model::Register { initial: value.clone(), nil },
         _ => return None,

@@ -105,9 +105,19 @@ fn possible_observers(history: &History, fragment: &Fragment) -> Vec<OpId> {
 /// Returns a doubt about a violation, if the file's last word may be the start of a longer key or value that other
 /// operations have.
 fn open_end(history: &History) -> Option<Doubt> {
-    let (line, word) = history.reading.open_end.as_ref().filter(|(_, word)| !word.is_empty())?;
+    let (line, word) = history.reading.open_end.as_ref()?;
     let is_last = |it: &Operation<'_>| it.return_place().unwrap_or(it.call_place()).line == *line;
     let last = history.operations().find(is_last)?;
+    if word.is_empty() {
+        let subject = format!(
+            "line {line}, which has no newline, so that its empty result may be cut off; if it is \
+             complete, add the newline"
+        );
+        let is_empty_read =
+            FunctionKind::of(last.f()) == FunctionKind::Read && last.output().is_nil();
+        let other = is_empty_read.then(|| with_indeterminate(history, [last.id()]))?;
+        return Some(Doubt { subject, other: OtherReading::Weaker(other) });
+    }
     let is_word = |value: &Value| value.name() == *word;
     let is_longer =
         |value: &Value| value.name().len() > word.len() && value.name().starts_with(word);

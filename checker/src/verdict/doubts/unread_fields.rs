@@ -12,10 +12,14 @@ use crate::history::operation::{History, Operation, Outcome};
 use crate::history::records::outcome_words::Status;
 use crate::history::records::vocabulary::{FunctionKind, is_named};
 use crate::history::value::Value;
+use crate::verdict::spec::Spec;
 
 /// Names of fields that divide a store's keys into separate sets.
 const KEY_SPACES: &str = "bucket table namespace ns keyspace collection database db tenant shard \
     partition topic queue column row path prefix";
+/// Names of flags that say that an operation took effect.
+const SUCCESS_FLAGS: &str = "ok success successful succeeded applied swapped committed acked \
+    acknowledged accepted stored written updated done matched";
 /// Maximum number of different values of a field that holds an outcome.
 const MAX_OUTCOME_VALUES: usize = 16;
 
@@ -34,6 +38,12 @@ pub(in crate::verdict) fn varying(history: &History) -> impl Iterator<Item = &Un
             *is_present.entry(operation.function_id()).or_insert(has_field) != has_field
         })
     })
+}
+
+/// Returns the unread fields that the user has not declared irrelevant.
+fn open_fields<'a>(spec: &'a Spec, history: &'a History) -> impl Iterator<Item = &'a UnusedField> {
+    let is_ignored = |name: &str| spec.map.iter().flat_map(|map| &map.ignored).any(|it| it == name);
+    history.unused.fields().iter().filter(move |field| !is_ignored(&field.name))
 }
 
 struct ValuesByLine<'a>(FxHashMap<u32, &'a str>);
@@ -69,15 +79,21 @@ pub(super) fn doubts_about_outcomes(
         let (first, value) = *operations.first()?;
         let subject = format!(
             "the field `{}`, which is {} on line {} and was not read; if it is the outcome, add \
-             --map {}, and otherwise --map outcome=none",
+             --map {}, and otherwise --map {}",
             one_line(&field.name),
             one_line(value),
             first.return_place()?.line,
             quote(format!("{}={}", reader.name(), field.name)),
+            quote(format!("ignore={}", field.name)),
         );
         if is_violation {
             let weaker = with_indeterminate(history, operations.iter().map(|(it, _)| it.id()));
             return Some(Doubt { subject, other: OtherReading::Weaker(weaker) });
+        }
+        // A flag with any name may keep a store from being accused, but few say that it has failed.
+        let last_word = field.name.rsplit(['.', '_', '-']).next().unwrap_or_default();
+        if reader == RecordField::IsOk && !is_named(last_word, SUCCESS_FLAGS) {
+            return None;
         }
         let mut other = history.clone();
         let may_have_failed = |value: &str| Status::of_word(value) != Some(Status::Indeterminate);
@@ -85,7 +101,7 @@ pub(super) fn doubts_about_outcomes(
         failed.for_each(|(operation, _)| other.mark_failed(operation.id()));
         Some(Doubt { subject, other: OtherReading::Different(other) })
     };
-    history.unused.fields().iter().filter_map(doubt).collect()
+    open_fields(spec, history).filter_map(doubt).collect()
 }
 
 /// Returns the values of `field` that may mean a failure, and the entry of `--map` that reads it.
@@ -139,42 +155,67 @@ fn operations_with<'a>(
     found
 }
 
-/// Returns a doubt for each field that may tell different objects apart.
-pub(super) fn doubts_about_keys(Checked { spec, history, .. }: Checked<'_>) -> Vec<Doubt> {
-    let is_settled = spec
-        .map
-        .as_ref()
-        .is_some_and(|map| map.is_given(RecordField::Key) || map.is_disabled(RecordField::Key));
-    // A line identifies no operation in merged files.
-    if is_settled || history.unused.is_of_several_files {
+/// Returns a doubt for each field that may tell different objects apart, and one for all of them.
+pub(super) fn doubts_about_keys(
+    Checked { spec, history, is_violation, .. }: Checked<'_>,
+) -> Vec<Doubt> {
+    if spec.map.as_ref().is_some_and(|map| map.is_disabled(RecordField::Key)) {
         return Vec::new();
     }
-    let is_like_key = |field: &&UnusedField| {
-        let first = field.values().next().map(|(_, value)| value);
-        (is_named(&field.name, KEY_SPACES)
-            || standard_field_for_synonym(&field.name) == Some(RecordField::Key))
-            && field.values().any(|(_, value)| Some(value) != first)
-    };
-    let doubt = |field: &UnusedField| {
-        let (values, mut other) = (ValuesByLine::of(field), history.clone());
+    let fields: Vec<&UnusedField> =
+        open_fields(spec, history).filter(|field| is_like_key(history, field)).collect();
+    // A line identifies no operation in merged files, so their other reading cannot be built.
+    if history.unused.is_of_several_files {
+        let subject = describe_key_fields(spec, history, &fields);
+        let doubt = Doubt { subject, other: OtherReading::Incomplete };
+        return if is_violation && !fields.is_empty() { vec![doubt] } else { Vec::new() };
+    }
+    let doubt = |fields: &[&UnusedField]| {
+        let values: Vec<ValuesByLine<'_>> = fields.iter().map(|it| ValuesByLine::of(it)).collect();
+        let mut other = history.clone();
         for operation in history.operations() {
-            let space = Value::text(values.of_operation(operation)?);
-            other.set_key(
-                operation.id(),
-                &Value::list([space, operation.key().unwrap_or_default()]),
-            );
+            let part = |field: &ValuesByLine<'_>| {
+                field.of_operation(operation).map_or(Value::Nil, Value::text)
+            };
+            let key = values.iter().map(part).chain(operation.key());
+            other.set_key(operation.id(), &Value::list(key));
         }
-        let (entry, otherwise) = match history.operations().any(|it| it.key_id().is_some()) {
-            true => (format!("key={}+key", field.name), "key=key"),
-            false => (format!("key={}", field.name), "key=none"),
-        };
-        let subject = format!(
-            "the field `{}`, which was not read; if it tells objects apart, add --map {}, and \
-             otherwise --map {otherwise}",
-            one_line(&field.name),
-            quote(entry)
-        );
-        Some(Doubt { subject, other: OtherReading::Different(other) })
+        let subject = describe_key_fields(spec, history, fields);
+        Doubt { subject, other: OtherReading::Different(other) }
     };
-    history.unused.fields().iter().filter(is_like_key).filter_map(doubt).collect()
+    let together = (fields.len() > 1).then_some(&fields[..]);
+    fields.chunks(1).chain(together).map(doubt).collect()
+}
+
+fn is_like_key(history: &History, field: &UnusedField) -> bool {
+    let first = field.values().next().map(|(_, value)| value);
+    // The path of a request may name only its function, as `/put` does.
+    let is_endpoint = || {
+        let values = ValuesByLine::of(field);
+        let mut paths = FxHashMap::default();
+        history.operations().all(|operation| {
+            let path = values.of_operation(operation);
+            *paths.entry(operation.function_id()).or_insert(path) == path
+        })
+    };
+    (is_named(&field.name, KEY_SPACES)
+        || standard_field_for_synonym(&field.name) == Some(RecordField::Key))
+        && field.values().any(|(_, value)| Some(value) != first)
+        && !(is_named(&field.name, "path") && is_endpoint())
+}
+
+fn describe_key_fields(spec: &Spec, history: &History, fields: &[&UnusedField]) -> String {
+    let names: Vec<String> = fields.iter().map(|field| field.name.to_string()).collect();
+    let mut parts = names.clone();
+    if history.operations().any(|operation| operation.key_id().is_some()) {
+        let sources = spec.map.clone().unwrap_or_default().paths(RecordField::Key);
+        parts.extend(sources.into_iter().next().unwrap_or_default());
+    }
+    let ignored: Vec<String> = names.iter().map(|name| format!("ignore={name}")).collect();
+    format!(
+        "the unread `{}`; if that tells objects apart, add --map {}, and otherwise --map {}",
+        one_line(names.join("` and `")),
+        quote(format!("key={}", parts.join("+"))),
+        quote(ignored.join(","))
+    )
 }

@@ -187,7 +187,11 @@ impl Tail {
 
     /// Parses a final line that lacks a newline. Returns nothing if the line is incomplete.
     pub(super) fn last(&mut self) -> Vec<Event> {
-        parse_events(&mem::take(&mut self.rest), &self.name, self.lines).unwrap_or_default().0
+        let line = mem::take(&mut self.rest);
+        let (events, _) = parse_events(&line, &self.name, self.lines).unwrap_or_default();
+        // The reader of whole files decides whether the verdict depends on a line that is cut off.
+        self.matches_whole_file_parse &= !events.is_empty() || line.trim_ascii().is_empty();
+        events
     }
 }
 

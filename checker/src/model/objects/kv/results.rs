@@ -33,7 +33,7 @@ pub(crate) fn meaning_of(history: &History, operation: Operation<'_>) -> Option<
     let result = operation.output_id();
     let has_form = match meaning.is_flag() {
         true => flag_of(history, result).is_some(),
-        false => !is_outcome_word(history, result),
+        false => !is_outcome_word(history, result) || history.written_words.contains(&result),
     };
     let is_checked = operation.outcome() == Outcome::Ok && !found_nothing(history, operation);
     (is_checked && has_form).then_some(meaning)
@@ -53,6 +53,12 @@ fn is_outcome_word(history: &History, result: ValueId) -> bool {
     history.values().atom(result).and_then(Value::as_text).and_then(Status::of_word).is_some()
 }
 
+/// Returns the words for an outcome, such as "failed", that are also values of `history`.
+pub(crate) fn written_words(history: &History) -> FxHashSet<ValueId> {
+    let written = history.operations().filter(|it| is_update(it.f())).map(Operation::input_id);
+    written.filter(|value| is_outcome_word(history, *value)).collect()
+}
+
 /// Returns whether two values are equal, or are a number and its digits.
 pub(super) fn is_same(one: &Value, other: &Value) -> bool {
     match (one, other) {
@@ -69,6 +75,15 @@ pub(crate) fn empty_deletes(history: &History) -> Vec<OpId> {
         return Vec::new();
     }
     history.operations().filter(|it| found_nothing(history, *it)).map(Operation::id).collect()
+}
+
+/// Returns whether `history` has successful updates, but its meanings check none of their results.
+pub(crate) fn checks_no_result(history: &History) -> bool {
+    let updates =
+        || history.operations().filter(|it| is_update(it.f()) && it.outcome() == Outcome::Ok);
+    let is_checked =
+        |update| meaning_of(history, update).is_some() || found_nothing(history, update);
+    updates().next().is_some() && !updates().any(is_checked)
 }
 
 /// Returns whether some update returns more than an acknowledgement.
@@ -163,6 +178,15 @@ fn own_results(history: &History) -> Vec<FxHashSet<ValueId>> {
             && !is_same(&update.output(), &update.input())
         {
             results[update.function_id()].insert(result);
+        }
+    }
+    // If `false` has been read as a failure, `true` says no more than the outcome.
+    if let Some(yes) = history.values().find(&Value::Bool(true)) {
+        let is_refused = |it: &Operation<'_>| {
+            it.outcome() != Outcome::Ok && it.completion_value() == Value::Bool(false)
+        };
+        for update in history.operations().filter(is_refused) {
+            results[update.function_id()].remove(&yes);
         }
     }
     results
