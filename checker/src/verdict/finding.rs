@@ -180,6 +180,8 @@ pub struct Finding {
 impl Finding {
     /// The `process` field of the history events that record findings.
     pub const PROCESS: &'static str = "monitor";
+    /// The name of the finding that replicas still differ, but nobody has stated a deadline for them.
+    pub const NO_DEADLINE: &str = "no-deadline";
     /// The `f` field of the history events that record findings.
     pub const FUNCTION: &'static str = "finding";
 

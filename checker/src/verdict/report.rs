@@ -318,7 +318,11 @@ impl Report {
         let recorded = mem::take(&mut self.findings).into_iter().filter(|it| !is_derived(it));
         let mut findings: Findings = recorded.collect();
         if findings.is_cut_short() {
-            guarantees::mark_final_state_undecided(&mut self.guarantees);
+            let why = "the run ended before the final reads were complete";
+            guarantees::mark_final_state_undecided(&mut self.guarantees, why);
+        } else if findings.iter().any(|it| it.name.as_deref() == Some(Finding::NO_DEADLINE)) {
+            let why = "the replicas may still converge, because no deadline was stated";
+            guarantees::mark_final_state_undecided(&mut self.guarantees, why);
         }
         findings.extend(Findings::of_rows(&self.guarantees));
         let outcomes = &self.outcomes;

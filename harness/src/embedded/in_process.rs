@@ -22,6 +22,7 @@ use crate::plan::capabilities::Hosting;
 use crate::results::note::Note;
 use crate::run_files::run_dir::RunDir;
 use crate::system::profile::Profile;
+use crate::system::properties::ClaimSource;
 use crate::system::properties::Properties;
 use crate::system::virtual_time::{Pace, VirtualRun, VirtualTime};
 use crate::system::{BoxFuture, Cluster, DEFAULT_ELECTION_TIME, System, SystemError, Unsuitable};
@@ -149,6 +150,9 @@ impl<E: Embedded> System for InProcess<E> {
     fn properties(&self) -> Properties {
         let mut properties =
             self.settings.properties.clone().surviving_minority(E::SURVIVES_MINORITY);
+        properties.needs_minority = E::NEEDS_MINORITY && !E::SURVIVES_MINORITY;
+        properties.recovery_timeout = E::RECOVERY_TIMEOUT;
+        properties.claims = ClaimSource::RustTest;
         properties.has_partial_pauses = !self.has_virtual_time();
         if self.has_virtual_time() {
             properties.virtual_time = Some(Arc::new(system_of_test::<E>(self.settings.clone())));

@@ -53,8 +53,13 @@ pub trait Embedded: Send + Sync + Sized + 'static {
     /// Whether the store has a leader.
     const HAS_LEADER: bool = true;
     /// Whether the store claims that any majority of its nodes accepts writes while the others are down
-    /// or cut off. Without this claim, a majority must do so only if it has done so earlier in the run.
+    /// or cut off. Without this claim, a majority that did so earlier and stops makes the run undecided.
     const SURVIVES_MINORITY: bool = false;
+    /// Whether the store may need nodes beyond a majority by design, so that none has to serve alone.
+    const NEEDS_MINORITY: bool = false;
+    /// The time in which the store claims to recover from all faults. Without it, replicas of an
+    /// eventually consistent store that still differ after 30 s make the run undecided.
+    const RECOVERY_TIMEOUT: Option<Duration> = None;
     /// The time after which a lost leader has certainly been replaced. Faults are timed by it, and a
     /// majority gets ten times as long to accept a write.
     const ELECTION_TIME: Option<Duration> = None;

@@ -17,6 +17,7 @@ use rashomon_checker::internal::verdict::spec::Extra;
 use rashomon_checker::verdict::{Guarantees, Limit, ModelProgram, Report};
 use rashomon_checker::{History, Options, Spec, VerdictKind};
 
+use super::cause::log_line::quote_log;
 use super::cause::{Case, Cause};
 use super::caveat::matching_caveats;
 use super::coverage::{self, coverage, functions};
@@ -142,6 +143,9 @@ pub(crate) fn complete(
     results.warnings = warnings;
     results.notes.extend(notes);
     findings.into_iter().for_each(|finding| results.add_finding(finding));
+    if let Some(cause) = &mut results.cause {
+        quote_log(cause, &results.coverage, directory);
+    }
     let properties = Properties::read(directory);
     if results.plan.workload.is_self_checked() {
         results.functions = properties.command_summaries();

@@ -40,6 +40,7 @@ use crate::run_files::node_data::NodeDataDirs;
 use crate::run_files::recorder::{HistoryLost, Recorder};
 use crate::run_files::redaction::redact;
 use crate::run_files::run_dir::RunDir;
+use crate::system::obstacle::Obstacle;
 use crate::system::{BoxFuture, System, SystemError};
 use crate::workload::commands::Commands;
 
@@ -266,25 +267,26 @@ pub(crate) async fn run_and_record(
     if control.has_probe {
         run.enable_probe(plan);
     }
-    match control.recovery_timeout {
+    let properties = system.properties();
+    let stated_timeout = control.recovery_timeout.or(properties.recovery_timeout);
+    match stated_timeout {
         Some(timeout) => run.set_recovery_timeout(timeout),
         None => run.set_progress_timeout(cluster.patience()),
     }
     // Commands have no clients, and further requests would distort Maelstrom's message counts.
     if plan.workload.commands().is_none() && !is_maelstrom(&plan.store) {
-        run.enable_final_step(plan, system, control.recovery_timeout, cluster.patience());
-        let properties = system.properties();
-        if control.requires_majority && !properties.is_builtin {
+        run.enable_final_step(plan, system, stated_timeout, cluster.patience());
+        if control.requires_majority && !properties.is_builtin && !properties.needs_minority {
             run.require_healthy_majority(plan.nodes <= properties.survives_minority_of);
         }
     }
-    let recovery_timeout = control.recovery_timeout.unwrap_or_else(|| cluster.patience());
+    let recovery_timeout = stated_timeout.unwrap_or_else(|| cluster.patience());
     let cluster = Arc::new(RwLock::new(cluster));
     let stalls = &delay_probe.as_ref().map_or_else(Stalls::none, |probe| probe.stalls.clone());
     let mut pool =
         CommandPool::new((plan, directory), cluster.clone(), names.clone(), tally.clone(), stalls);
     pool.declare_outages(system).map_err(SystemError::Missing)?;
-    pool.is_contact_assumed = system.properties().assumes_contact;
+    pool.is_contact_assumed = properties.assumes_contact;
     let mut commands = CommandWorkload::new(plan, commands, pool, watcher);
     let is_prepared = tokio::select! {
         biased;
@@ -371,6 +373,10 @@ pub(crate) async fn run_and_record(
             Err(error) => (Recovery::default(), Some(redacted(error))),
         };
     recovery.missing = recovery.missing.as_deref().map(redact);
+    let is_eventual = !plan.guarantees.linearizable;
+    if is_eventual && stated_timeout.is_none() && recovery.obstacle == Obstacle::Disagreement {
+        recovery.deadline_advice = properties.claims.deadline_advice().map(str::to_owned);
+    }
     // The cluster's findings come first, because they may waive a lack of evidence.
     let mut final_findings: Findings = remarks(directory).unwrap_or_default().findings.into();
     final_findings.extend(recorder.missing_evidence(plan));

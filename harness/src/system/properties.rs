@@ -2,6 +2,7 @@
 
 use super::VirtualTime;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Properties of a system that its [`Profile`](super::Profile) does not have.
 #[derive(Clone, Debug, Default)]
@@ -12,6 +13,12 @@ pub struct Properties {
     pub has_unstated_clocks: bool,
     /// The size of the largest cluster that claims to serve after the loss of any minority, or 0.
     pub survives_minority_of: u16,
+    /// Whether the store says that it may need a minority, so that no majority has to serve alone.
+    pub needs_minority: bool,
+    /// The time in which the store claims to recover, which `--recovery-timeout` replaces.
+    pub recovery_timeout: Option<Duration>,
+    /// The place where the user states the store's claims.
+    pub claims: ClaimSource,
     /// Whether the store is one of Rashomon's own, whose recovery is tested by rotating the leader.
     pub is_builtin: bool,
     /// Whether the nodes share `localhost`, so that they must run on loopback addresses.
@@ -22,6 +29,42 @@ pub struct Properties {
     pub assumes_contact: bool,
     /// Executes the system's runs, if it has virtual time.
     pub virtual_time: Option<Arc<dyn VirtualTime>>,
+}
+
+/// The place where a store's claims are stated.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum ClaimSource {
+    /// The code of its `System`, whose default recovery timeout is a claim too.
+    #[default]
+    System,
+    /// A store file.
+    StoreFile,
+    /// An implementation of `Embedded`.
+    RustTest,
+}
+
+impl ClaimSource {
+    /// Returns how to say whether the store survives the loss of a minority, if the user can.
+    pub(crate) fn minority_advice(self) -> Option<&'static str> {
+        match self {
+            ClaimSource::System => None,
+            ClaimSource::StoreFile => Some(
+                "add `survives_minority = true` to the store file if that is a bug, or `false` if not",
+            ),
+            ClaimSource::RustTest => {
+                Some("set `SURVIVES_MINORITY` to true if that is a bug, or `NEEDS_MINORITY` if not")
+            }
+        }
+    }
+
+    /// Returns how to state the time in which replicas must converge, if the default is no claim.
+    pub(crate) fn deadline_advice(self) -> Option<&'static str> {
+        match self {
+            ClaimSource::System => None,
+            ClaimSource::StoreFile => Some("add `recovery_timeout_ms = 30000` to the store file"),
+            ClaimSource::RustTest => Some("set `RECOVERY_TIMEOUT` in the test"),
+        }
+    }
 }
 
 impl Properties {

@@ -65,6 +65,9 @@ pub(super) const TOPICS: &[Topic] = topics! {
     "retried-tests":
         "A reason why your own tests gave no verdict: the test runner retried some without showing \
          their errors, which may have been violations."
+    "no-deadline, majority-unclaimed":
+        "Reasons for the verdict UNKNOWN: replicas still differ, or a majority has stopped serving, \
+         but the store has made no claim that this violates."
     "no-check":
         "A reason why your own tests gave no verdict: no command checked the store after its faults."
     "client-problem, discarded-outcomes":

@@ -33,6 +33,7 @@ use rashomon_harness::internal::results::remarks::Remarks;
 use rashomon_harness::internal::run_files::inputs::saving::files_below;
 use rashomon_harness::internal::run_files::inputs::{self, Inputs};
 use rashomon_harness::internal::run_files::redaction::{credentials, redact};
+use rashomon_harness::internal::system::properties::ClaimSource;
 use rashomon_harness::internal::system::properties::Properties;
 use rashomon_harness::internal::system::variation::Variation;
 use rashomon_harness::internal::text::text_file::{self, is_toml};
@@ -257,7 +258,12 @@ impl System for StoreFileDefinition {
     }
 
     fn properties(&self) -> Properties {
-        let mut properties = Properties::default().surviving_minority(self.file.survives_minority);
+        let mut properties =
+            Properties::default().surviving_minority(self.file.survives_minority == Some(true));
+        properties.needs_minority = self.file.survives_minority == Some(false);
+        properties.recovery_timeout =
+            self.file.recovery_timeout_ms.map(|time| Duration::from_millis(time.get().into()));
+        properties.claims = ClaimSource::StoreFile;
         properties.assumes_contact = self.file.assume_contact;
         properties.has_unstated_clocks = !self.file.states_clocks;
         properties.shares_localhost = self.file.port.of_each().is_some();

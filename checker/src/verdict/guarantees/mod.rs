@@ -530,12 +530,12 @@ fn is_provisional_violation(row: &Row) -> bool {
         && needs_final_state(&row.guarantee)
 }
 
-/// For a run that ended early, changes violations that depend on the final reads to undecided. A
-/// write that seems lost may only have been late.
-pub(super) fn mark_final_state_undecided(rows: &mut [Row]) {
+/// For a run that has not seen the final state, changes violations that depend on the final reads to
+/// undecided, with the reason `why`. A write that seems lost may only have been late.
+pub(super) fn mark_final_state_undecided(rows: &mut [Row], why: &str) {
     for row in rows {
         if is_provisional_violation(row) {
-            let why = Some("the run ended before the final reads were complete".to_owned());
+            let why = Some(why.to_owned());
             let guarantee = row.guarantee.clone();
             *row = Row { guarantee, why, ..Row::new("", row.given, Status::Unknown) };
         }

@@ -13,6 +13,7 @@ use rashomon_nemesis::Shutdown;
 
 use super::conflict::{Conflict, Symptom};
 use super::formatting::{format_time, join_with_and};
+use super::lag::Lag;
 use super::later_reads::{LaterReads, MissedWrite, is_delete};
 use super::nodes::AffectedComponent;
 use super::suspects::{self, BuiltIn, ViolationFacts};
@@ -40,6 +41,8 @@ pub(super) struct CauseBuilder<'a> {
     observer: Operation<'a>,
     /// The operation that the wrong result contradicts.
     other: Option<Operation<'a>>,
+    /// The replica that is behind in a divergence. The two operations are then those of its lag.
+    lag: Option<Lag<'a>>,
     /// Start of the final reads, if the history has any.
     final_reads_ns: Option<u64>,
     facts: ViolationFacts,
@@ -51,8 +54,14 @@ pub(super) struct CauseBuilder<'a> {
 impl<'a> CauseBuilder<'a> {
     pub(super) fn new(case: &Case<'a>, conflict: Conflict, needs_agreement: bool) -> Self {
         let history = case.history;
-        let observer = history.operation(conflict.observer);
-        let other = conflict.other.map(|id| history.operation(id));
+        let lag = (conflict.symptom == Symptom::Diverged).then(|| Lag::largest(history)).flatten();
+        let (observer, other) = match lag {
+            Some(lag) => (lag.read, Some(lag.first_missed)),
+            None => (
+                history.operation(conflict.observer),
+                conflict.other.map(|id| history.operation(id)),
+            ),
+        };
         let node = observer.answered_by();
         let is_update = |it: &Operation<'_>| !matches!(it.f(), "read" | "get" | "write" | "put");
         let facts = ViolationFacts {
@@ -77,6 +86,7 @@ impl<'a> CauseBuilder<'a> {
             symptom: conflict.symptom,
             observer,
             other,
+            lag,
             final_reads_ns: final_reads.and_then(|event| event.time),
             facts,
             because: Vec::new(),
@@ -85,7 +95,12 @@ impl<'a> CauseBuilder<'a> {
     }
 
     pub(super) fn build(mut self) -> Cause {
-        self.describe_serving_node();
+        match self.lag {
+            Some(lag) => self.describe_lag(lag),
+            // No replica is the odd one, so it does not matter which served a read.
+            None if self.symptom == Symptom::Diverged => {}
+            None => self.describe_serving_node(),
+        }
         self.describe_backends();
         self.recognise_resurrection();
         self.describe_conflicting_operation();
@@ -100,11 +115,27 @@ impl<'a> CauseBuilder<'a> {
         let has_context =
             self.nodes.has_events() || self.facts.transactions || self.facts.has_system_name;
         let look_for = has_context.then(|| suspects::most_likely(self.symptom, &self.facts));
-        Cause { because: self.because, look_for: look_for.unwrap_or_default() }
+        let behind = self.lag.map(|lag| lag.node.to_owned());
+        Cause { because: self.because, look_for: look_for.unwrap_or_default(), behind }
     }
 
     fn state<'n>(&mut self, text: String, nodes: impl IntoIterator<Item = &'n str>) {
         self.because.push(Statement::new(text, nodes));
+    }
+
+    /// Describes the replica that is behind, and the faults that affected it when it fell behind.
+    fn describe_lag(&mut self, Lag { node, first_missed, keys, .. }: Lag<'_>) {
+        let Some(during) = interval_of(&first_missed) else { return };
+        let since = format_time(during.from);
+        let faults = self.nodes.active_faults(node, during, false);
+        let fault = faults.first().map(|fault| format!(", when it {}", fault.phrase));
+        self.mentioned_faults.extend(faults.first().map(|fault| fault.fault));
+        let text = format!(
+            "{node} is behind on {}, and lacks writes from {since} on{}.",
+            many(keys, "key"),
+            fault.unwrap_or_default()
+        );
+        self.state(text, [node]);
     }
 
     /// Describes the node that returned the wrong result: whether it was the leader, and which

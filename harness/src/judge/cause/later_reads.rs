@@ -21,11 +21,11 @@ pub(super) enum LaterReads<'a> {
 
 /// A write of one value to one key.
 #[derive(Clone, Debug, PartialEq)]
-struct Write {
-    key: Option<Value>,
+pub(super) struct Write {
+    pub(super) key: Option<Value>,
     value: Value,
     /// Whether the value joins the key's other values instead of replacing them.
-    is_element: bool,
+    pub(super) is_element: bool,
 }
 
 /// An acknowledged write, and a read that should have returned its value.
@@ -113,7 +113,7 @@ impl<'a> MissedWrite<'a> {
 }
 
 impl Write {
-    fn is_in(&self, result: &Value) -> bool {
+    pub(super) fn is_in(&self, result: &Value) -> bool {
         match (self.is_element, result.as_text()) {
             (false, _) => *result == self.value,
             (true, Some(text)) => self.value.as_text().is_some_and(|own| text.contains(own)),
@@ -129,7 +129,7 @@ pub(super) fn is_delete(operation: &Operation<'_>) -> bool {
 
 /// Returns the writes that `operation` made or may have made. An operation whose effect is unknown,
 /// or cannot be recognised in a read, has none.
-fn writes(operation: &Operation<'_>) -> Vec<Write> {
+pub(super) fn writes(operation: &Operation<'_>) -> Vec<Write> {
     let (value, is_element) = match operation.f() {
         _ if operation.outcome() == Outcome::Fail => return Vec::new(),
         TRANSACTION => {
@@ -159,7 +159,7 @@ fn writes(operation: &Operation<'_>) -> Vec<Write> {
 
 /// Returns the whole value of `key` as `operation` found it. Operations that return only a part,
 /// such as `fetch`, do not count: they legitimately omit what the client has already seen.
-fn read_result(operation: &Operation<'_>, key: &Option<Value>) -> Option<Value> {
+pub(super) fn read_result(operation: &Operation<'_>, key: &Option<Value>) -> Option<Value> {
     match operation.f() {
         _ if operation.outcome() != Outcome::Ok => None,
         TRANSACTION => {

@@ -9,6 +9,8 @@
 //! |---|---|
 //! | `conflict` | finds the two conflicting operations and classifies the violation |
 //! | `builder` | writes the sentences, and collects the facts behind the likely bugs |
+//! | `lag` | finds the replica that is behind in a divergence |
+//! | `log_line` | quotes the most unusual line of that replica's log |
 //! | `later_reads` | determines what became of a write that a read missed |
 //! | `nodes` | describes a fault's effect on a node |
 //! | `timeline` | reconstructs each node's state at a given time |
@@ -22,7 +24,9 @@ mod builder;
 pub mod clocks;
 mod conflict;
 mod formatting;
+mod lag;
 mod later_reads;
+pub(super) mod log_line;
 pub mod nodes;
 pub mod suspects;
 mod timeline;
@@ -50,6 +54,9 @@ pub struct Cause {
     pub because: Vec<Statement>,
     /// Bugs to look for in the store's code, most likely first.
     pub look_for: Vec<Suspect>,
+    /// The replica that is behind the others, if the violation is a divergence.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub behind: Option<String>,
 }
 
 /// A fact taken from the history.

@@ -47,6 +47,10 @@ pub(in crate::run) struct Failovers {
     pub(in crate::run) current: Option<Failover>,
     /// Whether the other nodes of the current failover have been running and fully connected throughout.
     is_healthy: bool,
+    /// The time at which one of those nodes acknowledged a write that [proves](Self::proof_begins) it.
+    pub(in crate::run) survived: Option<u64>,
+    /// The time in which the store notices a loss.
+    pub(in crate::run) election_time: u64,
     /// Set while those nodes must serve, and have not done so yet.
     pub(in crate::run) obligation: Option<Obligation>,
     /// Whether a healthy majority can have an obligation.
@@ -102,6 +106,14 @@ impl Failovers {
         {
             failover.elected.get_or_insert(now);
         }
+    }
+
+    /// Returns the time from which a write shows that the store has survived `failover`. It may serve
+    /// earlier ones only because it has not noticed the loss.
+    pub(in crate::run) fn proof_begins(&self, failover: &Failover) -> u64 {
+        let noticed = failover.from.saturating_add(self.election_time);
+        // The first leader that is seen may have been elected before the loss.
+        failover.leader.and(failover.elected).map_or(noticed, |elected| elected.min(noticed))
     }
 
     pub(super) fn on_heal(&mut self, action: &Action) {
@@ -187,11 +199,12 @@ impl FaultScheduler {
     /// Ends and records the current failover, if there is one. It may set a precedent.
     pub(super) fn end_failover(&mut self, out: &mut EffectQueue) {
         self.failovers.obligation = None;
+        let survived = self.failovers.survived.take();
         let Some(failover) = self.failovers.current.take() else { return };
         if failover.from < out.now {
             out.record(Failover { to: out.now, ..failover.clone() }.to_entry());
         }
-        if let Some(time) = failover.served
+        if let Some(time) = survived
             && self.failovers.is_healthy
             && self.was_loss_abrupt(&failover)
         {
@@ -277,16 +290,20 @@ impl FaultScheduler {
             return;
         }
         failovers.has_written.insert(node, true);
-        let is_first_write = |failover: &&mut Failover| {
-            failover.served.is_none()
-                && completion.invoked_at >= failover.from
-                && !failover.lost.contains(&node)
+        let is_by_majority = |failover: &&Failover| {
+            completion.invoked_at >= failover.from && !failover.lost.contains(&node)
         };
-        let Some(failover) = failovers.current.as_mut().filter(is_first_write) else { return };
-        failover.served = Some(now);
-        failovers.obligation = None;
-        if failovers.is_healthy {
-            failovers.longest_outage = failovers.longest_outage.max(failover.outage());
+        let Some(failover) = failovers.current.as_ref().filter(is_by_majority) else { return };
+        if failovers.survived.is_none() && completion.invoked_at >= failovers.proof_begins(failover)
+        {
+            failovers.survived = Some(now);
+            failovers.obligation = None;
+        }
+        if let Some(failover) = failovers.current.as_mut().filter(|it| it.served.is_none()) {
+            failover.served = Some(now);
+            if failovers.is_healthy {
+                failovers.longest_outage = failovers.longest_outage.max(failover.outage());
+            }
         }
     }
 

@@ -67,13 +67,17 @@ enum Stage {
     Healing,
     /// Waiting for its nodes to accept a write.
     Rejoining,
+    /// Testing whether any node accepts a write, after a majority has missed its deadline.
+    Control,
     Over,
 }
 
 impl FinalStep {
     /// Returns whether the step waits for writes of its own, while no node is away.
     pub(super) fn awaits_nodes(&self) -> bool {
-        let awaits = |rounds: &Rounds| matches!(rounds.stage, Stage::Baseline | Stage::Rejoining);
+        let awaits = |rounds: &Rounds| {
+            matches!(rounds.stage, Stage::Baseline | Stage::Rejoining | Stage::Control)
+        };
         matches!(self, FinalStep::Removing { rounds, .. } if awaits(rounds))
     }
 }
@@ -115,7 +119,8 @@ impl Run {
         let Some(liveness) = &mut self.liveness else { return };
         let FinalStep::Checking { recovery, .. } = &liveness.final_step else { return };
         liveness.is_stopped |= has_violation || nodes.is_empty();
-        let keys = liveness.updates.take();
+        // After a missed deadline, the control is the only write.
+        let keys = if liveness.suspicion.is_none() { liveness.updates.take() } else { [].into() };
         let writes = Box::new(FinalWrites::new(keys, nodes, liveness.recovery_timeout, now));
         liveness.final_step = FinalStep::Writing { recovery: recovery.clone(), writes };
         self.out.is_history_closed = true;
@@ -140,6 +145,7 @@ impl Run {
                     }
                     NextWrite::Unwritable(finding) => {
                         liveness.finding = Some(finding);
+                        liveness.is_stopped = true;
                         return self.advance_rounds(recovery, Rounds::default());
                     }
                 }
@@ -175,7 +181,7 @@ impl Run {
     fn begin_next_stage(&mut self, rounds: &mut Rounds) -> Option<Stage> {
         if rounds.stage == Stage::Away {
             let current = self.faults.failovers.current.as_ref();
-            if let Some(failover) = current.filter(|failover| failover.served.is_some()) {
+            if let Some(failover) = current.filter(|_| self.faults.failovers.survived.is_some()) {
                 rounds.survived.push(failover.lost.clone());
                 rounds.exclusion_time =
                     if failover.has_lost_leader() { 0 } else { failover.outage() };
@@ -183,9 +189,17 @@ impl Run {
             self.faults.bring_back(&mut self.out);
             return Some(Stage::Healing);
         }
-        let Some(minority) = self.next_minority(rounds) else { return Some(Stage::Over) };
         let now = self.out.now;
         let nodes = &self.living_members() - &self.internal;
+        let liveness = self.liveness.as_mut()?;
+        if liveness.suspicion.is_some() && !liveness.is_stopped {
+            if rounds.stage == Stage::Control {
+                return self.advance_control().then_some(Stage::Over);
+            }
+            liveness.begin_demand(nodes, now, liveness.allowed_time(&self.faults.failovers));
+            return Some(Stage::Control);
+        }
+        let Some(minority) = self.next_minority(rounds) else { return Some(Stage::Over) };
         let liveness = self.liveness.as_mut()?;
         let failovers = &self.faults.failovers;
         match rounds.stage {

@@ -61,6 +61,15 @@ pub(super) enum NextWrite {
     Unwritable(Finding),
 }
 
+/// Returns the finding that no node accepts a write, with a clause that says `when`.
+pub(super) fn unwritable(when: &str, refusal: &str) -> Finding {
+    let message = format!(
+        "no node accepts a write {when}, so the store is stuck or full: {refusal}; if it needs more \
+         time, raise --recovery-timeout"
+    );
+    Finding::new(FindingKind::Undecided, message).named(UNWRITABLE)
+}
+
 impl FinalWrites {
     /// Begins to write `keys` at `nodes`, which must not be empty.
     pub(super) fn new(keys: Keys, nodes: Vec<Node>, timeout: Option<Duration>, now: u64) -> Self {
@@ -133,13 +142,9 @@ impl FinalWrites {
             self.awaited = Some(node);
             return NextWrite::Send(node, update);
         }
-        let message = format!(
-            "no node accepts a write {:.0} s after the final reads, even to a new key, so the store \
-             is stuck or full: {}; if it needs more time, raise --recovery-timeout",
-            self.timeout.as_secs_f64(),
-            self.refusal.as_deref().unwrap_or_default(),
-        );
-        NextWrite::Unwritable(Finding::new(FindingKind::Undecided, message).named(UNWRITABLE))
+        let when =
+            format!("{:.0} s after the final reads, even to a new key", self.timeout.as_secs_f64());
+        NextWrite::Unwritable(unwritable(&when, self.refusal.as_deref().unwrap_or_default()))
     }
 
     /// Handles the completion of a write that was sent to `node`, with its `error` if it was rejected.

@@ -2,7 +2,8 @@
 //! nodes must accept a write before a deadline.
 //!
 //! The rule applies while a fault of the workload lasts, and in the [`final_step`] after the recovery.
-//! It applies only where the store has an [`Obligation`]. The workload's clients may be busy with the
+//! It applies only where the store has an [`Obligation`], and a missed deadline counts only if a write
+//! succeeds once the minority is back, because a full store misses it too. The workload's clients may be busy with the
 //! lost nodes or with a locked key, so the rule has its own [`writers`]. Only the live driver runs this.
 
 mod demand;
@@ -23,6 +24,7 @@ use super::fault_log;
 use super::faults::failovers::{Failovers, Obligation};
 use super::faults::pacing::longest_failover;
 use super::machine::{Run, nanoseconds};
+use super::recovery::PhaseEvent;
 use crate::judge::violation::MAJORITY_STALLED;
 use crate::operation::Answer;
 use crate::plan::Plan;
@@ -30,14 +32,18 @@ use crate::plan::capabilities::Hosting;
 use crate::results::note::Note;
 use crate::run_files::redaction::redact;
 use crate::system::System;
+use crate::system::properties::ClaimSource;
 use crate::text::figures::{at_time, span};
 use demand::{Demand, MIN_ATTEMPTS};
 use final_step::FinalStep;
+use final_writes::unwritable;
 use updates::{AcceptedUpdates, rejection};
 use writers::Writers;
 
 /// The name of the finding that no operation succeeded from just after the first random fault.
 const FROZEN: &str = "frozen";
+/// The name of the finding that a majority has stopped serving, in a store that claims nothing.
+const UNCLAIMED_STALL: &str = "majority-unclaimed";
 /// A store may serve for one heartbeat interval before it notices a fault. Ten to an election is usual.
 const HEARTBEATS_PER_ELECTION: u64 = 10;
 /// The deadline as a multiple of a declared election time, which allows for many split votes.
@@ -74,9 +80,12 @@ pub(super) struct Liveness {
     /// The wait for a majority that must serve, or for nodes that the final step has brought back.
     demand: Option<Demand>,
     final_step: FinalStep,
+    claims: ClaimSource,
+    /// A missed deadline that awaits its control: a write with all nodes present.
+    suspicion: Option<Finding>,
     /// A missed deadline that the driver has not taken yet.
     finding: Option<Finding>,
-    /// Whether the run was stopped or a deadline was missed, so that nothing more is tested.
+    /// Whether the run was stopped or has a finding, so that nothing more is tested.
     is_stopped: bool,
     /// The time at which a stopped run ends, even if a minority is not back yet.
     end_by: u64,
@@ -116,6 +125,7 @@ impl Run {
         };
         let allowed = recovery_timeout.unwrap_or(least);
         self.faults.failovers.has_partial_pauses = system.properties().has_partial_pauses;
+        self.faults.failovers.election_time = nanoseconds(system.election_time());
         self.liveness = Some(Box::new(Liveness {
             allowed: nanoseconds(system.election_time().saturating_mul(elections).max(allowed)),
             election_time: nanoseconds(system.election_time()),
@@ -131,6 +141,8 @@ impl Run {
             writers: Writers::default(),
             demand: None,
             final_step: FinalStep::NotBegun,
+            claims: system.properties().claims,
+            suspicion: None,
             finding: None,
             is_stopped: false,
             end_by: u64::MAX,
@@ -188,7 +200,8 @@ impl Run {
     pub(super) fn on_writer_answer(&mut self, client: usize, answer: &Answer) {
         let now = self.out.now;
         let Some(liveness) = &mut self.liveness else { return };
-        let Some((home, invoked_at)) = liveness.writers.on_answer(client, answer, now) else {
+        let Some((home, invoked_at)) = liveness.writers.on_answer(client, answer, &mut self.out)
+        else {
             return;
         };
         let error = rejection(&answer.outcome).map(redact);
@@ -197,6 +210,11 @@ impl Run {
         }
         if error.is_none() {
             self.faults.note_service(&Completion { invoked_at, is_write: true }, answer.node, now);
+            let failovers = &self.faults.failovers;
+            let is_early = |failover: &Failover| invoked_at < failovers.proof_begins(failover);
+            if failovers.current.as_ref().is_some_and(is_early) {
+                return;
+            }
         }
         if let Some(demand) = liveness.demand.as_mut().filter(|demand| invoked_at >= demand.since) {
             demand.on_answer(home, error, now);
@@ -224,7 +242,8 @@ impl Run {
         // A store that has shown only one key may ignore keys, and the workload would see the write.
         let can_write =
             !is_working || liveness.updates.can_hide_writes() && self.clients.key_count() > 1;
-        if liveness.is_stopped || !can_write || !liveness.updates.has_template() {
+        let is_over = liveness.is_stopped || liveness.suspicion.is_some();
+        if is_over || !can_write || !liveness.updates.has_template() {
             failovers.obligation = None;
         }
         let (Some(obligation), Some(failover)) = (failovers.obligation, failovers.current.clone())
@@ -238,18 +257,29 @@ impl Run {
             liveness.begin_demand(homes, failover.from, allowed);
         }
         let Some(demand) = &liveness.demand else { return };
-        // The workload's own writes usually suffice.
-        let first_write = failover.from + if is_working { liveness.election_time } else { 0 };
+        let proof_begins = self.faults.failovers.proof_begins(&failover);
+        let first_write = match (is_working, failover.served) {
+            // The workload's own writes usually suffice.
+            (true, Some(_)) => proof_begins + liveness.election_time,
+            (true, None) => failover.from + liveness.election_time,
+            (false, Some(_)) => proof_begins,
+            (false, None) => failover.from,
+        };
         // The store may reject new keys for reasons of its own, so the workload must have failed too.
         let is_confirmed = !is_working || liveness.failed_writes >= MIN_ATTEMPTS;
         if !demand.accepted.is_empty() {
             // A lost node has served the write, which proves nothing either way.
             self.faults.failovers.obligation = None;
         } else if demand.is_over() {
-            if is_confirmed && demand.last_error.is_some() {
-                self.report_missed_deadline(&failover, obligation);
-            }
+            let is_missed = is_confirmed && demand.last_error.is_some();
             self.faults.failovers.obligation = None;
+            if is_missed {
+                self.suspect_stall(&failover, obligation);
+                // The control needs all nodes, so the workload ends.
+                if is_working {
+                    self.advance_phase(PhaseEvent::PauseOver);
+                }
+            }
         } else if self.out.now < first_write {
             liveness.wake = first_write;
         } else {
@@ -257,7 +287,8 @@ impl Run {
         }
     }
 
-    fn report_missed_deadline(&mut self, failover: &Failover, obligation: Obligation) {
+    /// Describes the deadline that the majority of `failover` has missed.
+    fn suspect_stall(&mut self, failover: &Failover, obligation: Obligation) {
         let now = self.out.now;
         let majority = &self.faults.counted_members() - &failover.lost;
         let lost = self.list_nodes(&failover.lost, "and");
@@ -283,7 +314,16 @@ impl Run {
             if failover.leader.is_some() && leader.is_none() { ", but had no leader" } else { "" },
         );
         let Some(liveness) = &mut self.liveness else { return };
-        let mut finding = Finding::new(FindingKind::NotRecovered, message).named(MAJORITY_STALLED);
+        let mut finding = match (obligation, liveness.claims.minority_advice()) {
+            (Obligation::Claimed, _) => {
+                Finding::new(FindingKind::NotRecovered, message).named(MAJORITY_STALLED)
+            }
+            (Obligation::ServedAt(_), advice) => {
+                let advice = advice.unwrap_or("the store does not claim to survive that");
+                let message = format!("{message}; {advice}");
+                Finding::new(FindingKind::Undecided, message).named(UNCLAIMED_STALL)
+            }
+        };
         if let Some((node, error)) = liveness.demand.take().and_then(|demand| demand.last_error) {
             let node = self.names.name_of(node);
             finding.details.push(format!("the last write at {node}: {error}"));
@@ -292,10 +332,26 @@ impl Run {
         if obligation == Obligation::Claimed {
             finding
                 .details
-                .push(format!("if it needs {lost} by design, remove `survives_minority`"));
+                .push(format!("if it needs {lost} by design, do not claim `survives_minority`"));
         }
-        liveness.finding = Some(finding);
+        liveness.suspicion = Some(finding);
+    }
+
+    /// Tests a missed deadline by a write with all nodes present. Returns whether that has ended.
+    fn advance_control(&mut self) -> bool {
+        let Some(liveness) = &mut self.liveness else { return true };
+        let Some(demand) = &liveness.demand else { return true };
+        if !demand.accepted.is_empty() {
+            liveness.finding = liveness.suspicion.take();
+        } else if demand.is_over() {
+            let error = demand.last_error.as_ref().map_or("", |(_, error)| error);
+            liveness.finding = Some(unwritable("even with all nodes back", error));
+        } else {
+            self.send_demanded_writes();
+            return false;
+        }
         liveness.is_stopped = true;
+        true
     }
 
     /// Returns the nodes of `majority` that are probably stuck: those that have not been needed for the
@@ -322,7 +378,8 @@ impl Run {
     /// first random fault. A missed deadline would need an obligation, so this only prevents a VALID
     /// verdict.
     pub(super) fn check_for_freeze(&mut self) {
-        let Some(liveness) = self.liveness.as_ref().filter(|state| state.has_random_faults) else {
+        let is_open = |state: &&Liveness| state.has_random_faults && state.suspicion.is_none();
+        let Some(liveness) = self.liveness.as_deref().filter(is_open) else {
             return;
         };
         let Some(first_fault) = self.faults.first_injected else { return };

@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use rashomon_checker::history::Value;
 use rashomon_nemesis::Node;
 
-use crate::operation::{Answer, Operation};
+use crate::client::TIMEOUT;
+use crate::operation::{Answer, Operation, Outcome};
 use crate::run::clients::Clients;
 use crate::run::effects::Effect;
 use crate::run::liveness::updates;
@@ -24,10 +26,20 @@ pub(super) struct Writers {
 #[derive(Debug)]
 struct Writer {
     client: usize,
-    /// The time at which the pending write was invoked, if there is one.
-    invoked_at: Option<u64>,
+    activity: Activity,
     /// The earliest time for a write that follows a rejected one.
     retry_at: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Activity {
+    Idle,
+    Writing {
+        invoked_at: u64,
+        is_enqueue: bool,
+    },
+    /// Emptying the queue again, which may have a limit.
+    Draining,
 }
 
 impl Writers {
@@ -36,13 +48,13 @@ impl Writers {
     }
 
     pub(super) fn is_idle(&self) -> bool {
-        self.by_node.values().all(|writer| writer.invoked_at.is_none())
+        self.by_node.values().all(|writer| writer.activity == Activity::Idle)
     }
 
     /// Returns the time from which a write may be retried at `node`, or `None` while one is pending.
     pub(super) fn ready_at(&self, node: Node) -> Option<u64> {
         let Some(writer) = self.by_node.get(&node) else { return Some(0) };
-        writer.invoked_at.is_none().then_some(writer.retry_at)
+        (writer.activity == Activity::Idle).then_some(writer.retry_at)
     }
 
     /// Sends `update` to `node`, which must have no pending write.
@@ -55,24 +67,36 @@ impl Writers {
     ) {
         let writer = self.by_node.entry(node).or_insert_with(|| {
             let client = clients.add_final_read_client(node, out);
-            Writer { client, invoked_at: None, retry_at: 0 }
+            Writer { client, activity: Activity::Idle, retry_at: 0 }
         });
-        writer.invoked_at = Some(out.now);
+        writer.activity =
+            Activity::Writing { invoked_at: out.now, is_enqueue: &*update.f == "enqueue" };
         out.push(Effect::Invoke { client: writer.client, operation: update });
     }
 
-    /// Completes the write of `client`. Returns the node to which it was sent, and its invocation time.
+    /// Completes the operation of `client`. For a write, returns the node to which it was sent, and its
+    /// invocation time.
     pub(super) fn on_answer(
         &mut self,
         client: usize,
         answer: &Answer,
-        now: u64,
+        out: &mut EffectQueue,
     ) -> Option<(Node, u64)> {
         let (node, writer) = self.by_node.iter_mut().find(|(_, writer)| writer.client == client)?;
+        let Activity::Writing { invoked_at, is_enqueue } =
+            std::mem::replace(&mut writer.activity, Activity::Idle)
+        else {
+            return None;
+        };
         match updates::rejection(&answer.outcome) {
-            Some(_) => writer.retry_at = now + nanoseconds(RETRY_DELAY),
+            Some(_) => writer.retry_at = out.now + nanoseconds(RETRY_DELAY),
             None => self.last_answered = Some(answer.node),
         }
-        Some((*node, writer.invoked_at.take()?))
+        // A rejection may mean that earlier writes, which timed out, have filled the queue.
+        if is_enqueue && answer.outcome != Outcome::Info(TIMEOUT.into()) {
+            writer.activity = Activity::Draining;
+            out.push(Effect::Invoke { client, operation: Operation::keyless("drain", Value::Nil) });
+        }
+        Some((*node, invoked_at))
     }
 }

@@ -6,6 +6,7 @@ pub(crate) mod request;
 mod sql_error;
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
 
 use rashomon_checker::consistency::Clocks;
@@ -251,10 +252,13 @@ pub(crate) struct File {
     /// `rashomon hunt` scales the timing of its faults by it, and without it by 3000.
     pub(crate) election_time_ms: Option<u32>,
     /// Whether the store claims that any majority of its nodes accepts writes while the others are down
-    /// or cut off. Without this claim, a majority must do so only if it has done so earlier in the run.
-    /// Default: false.
-    #[serde(default)]
-    pub(crate) survives_minority: bool,
+    /// or cut off. With `false`, no majority has to. Without the field, a majority that did so earlier in
+    /// the run and stops makes the verdict UNKNOWN.
+    pub(crate) survives_minority: Option<bool>,
+    /// Time in which the store claims to recover once all faults are healed, in milliseconds. It is the
+    /// default of `--recovery-timeout`. Without either, replicas of an eventually consistent store that
+    /// still differ after 30 s make the verdict UNKNOWN.
+    pub(crate) recovery_timeout_ms: Option<NonZeroU32>,
     /// Headers of every HTTP request. A request with a body also gets `Content-Type:
     /// application/json`.
     #[serde(default)]
