@@ -15,8 +15,8 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use rashomon_checker::history::Value;
 use rashomon_harness::embedded::Attempt;
+use rashomon_harness::internal::client::TIMEOUT;
 use rashomon_harness::internal::client::connection::SessionKind;
-use rashomon_harness::internal::client::{TIMEOUT, unchecked_refusal};
 use rashomon_harness::internal::operation::functions::field;
 use rashomon_harness::internal::operation::transaction::Step;
 use rashomon_harness::internal::retry::NO_CONNECTION;
@@ -109,16 +109,14 @@ pub(crate) trait Session: Sized + Send + 'static {
     /// The driver's error type.
     type Error: Send;
 
-    /// Whether an `UPDATE` may see older data than a `SELECT`, as with Galera's `wsrep_sync_wait=1`.
-    const UPDATES_MAY_LAG: bool;
-
     /// Connects to a server that accepts writes.
     fn open(
         address: SocketAddr,
         settings: &str,
     ) -> impl Future<Output = Result<Self, Self::Error>> + Send;
 
-    /// Connects to `server`, for transactions at the isolation `level`.
+    /// Connects to `server`, for transactions at the isolation `level`. The session must rely on no
+    /// state, because a pooler may run each transaction on another connection.
     fn open_url(
         server: &Server,
         level: &str,
@@ -467,7 +465,6 @@ impl<S: Session> Transaction<'_, S> {
         let found = self.read(key).await?;
         Ok(match found == *expected {
             false => Attempt::Mismatch { found: Some(found) },
-            true if S::UPDATES_MAY_LAG => unchecked_refusal(),
             // The expected value was written between the two statements.
             true => Attempt::Mismatch { found: None },
         })
@@ -568,8 +565,6 @@ mod tests {
 
     impl Session for MockSession {
         type Error = String;
-
-        const UPDATES_MAY_LAG: bool = false;
 
         fn dialect(&self, _: &SqlOptions) -> Dialect {
             use super::dialect::Part::{Begin, Commit, Delete, Upsert};

@@ -180,6 +180,10 @@ pub(crate) fn explain(error: &(dyn Error + 'static)) -> Option<String> {
             _ if verifier::is_authority(error) => {
                 "the node presents a CA's certificate: give it one with `CA:FALSE`"
             }
+            // The MySQL driver parses it even with `insecure`.
+            _ if verifier::is_version_one(error) => {
+                "the node's certificate is of X.509 version 1: issue it with a `subjectAltName`"
+            }
             _ => "the node's certificate is invalid: replace it, or set `insecure` in `[tls]`",
         },
         rustls::Error::AlertReceived(

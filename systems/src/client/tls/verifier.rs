@@ -39,6 +39,11 @@ pub(super) fn is_authority(error: &CertificateError) -> bool {
     matches!(error, CertificateError::Other(it) if format!("{it:?}").contains("CaUsedAsEndEntity"))
 }
 
+/// Whether `error` rejects a certificate because it is of X.509 version 1.
+pub(super) fn is_version_one(error: &CertificateError) -> bool {
+    matches!(error, CertificateError::Other(it) if format!("{it:?}").contains("UnsupportedCertVersion"))
+}
+
 impl ServerCertVerifier for Verifier {
     fn verify_server_cert(
         &self,

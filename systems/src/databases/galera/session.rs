@@ -96,6 +96,8 @@ pub(crate) struct Session {
     is_closed: bool,
     /// The id of the primary component when the connection was opened.
     component: Option<String>,
+    /// The isolation level that each transaction asks for, unless the server's own applies.
+    requested_level: Option<String>,
 }
 
 impl Session {
@@ -104,7 +106,8 @@ impl Session {
         // succeeds.
         let options = options.client_found_rows(true).prefer_socket(false);
         let connection = Conn::new(options).await.inspect_err(Shortage::note)?;
-        let mut session = Session { connection, is_closed: false, component: None };
+        let mut session =
+            Session { connection, is_closed: false, component: None, requested_level: None };
         session.component = session.primary_component().await?;
         Ok(session)
     }
@@ -166,12 +169,9 @@ impl Session {
 impl sql::Session for Session {
     type Error = Error;
 
-    const UPDATES_MAY_LAG: bool = true;
-
     async fn open_url(server: &Server, level: &str) -> Result<Self, Error> {
-        let statement = format!("SET SESSION TRANSACTION ISOLATION LEVEL {level}");
-        transcript::note_setup(format_args!("{statement};  -- on each connection"));
-        Session::connect(options(server)?.init(vec![statement])).await
+        let session = Session::connect(options(server)?).await?;
+        Ok(Session { requested_level: Some(level.to_owned()), ..session })
     }
 
     /// Opens a connection to a server that Rashomon has started and configured.
@@ -181,7 +181,7 @@ impl sql::Session for Session {
     }
 
     fn dialect(&self, options: &SqlOptions) -> Dialect {
-        super::statements::dialect(options)
+        super::statements::dialect(options, self.requested_level.as_deref())
     }
 
     fn is_closed(&self) -> bool {

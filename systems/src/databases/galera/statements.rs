@@ -41,15 +41,22 @@ const VALUES: [[&str; 2]; 3] = [
     ["$2", "CAST(v AS SIGNED) + CAST($2 AS SIGNED)"],
 ];
 
-/// Returns the forms for the schema that `options` select.
-pub(super) fn dialect(options: &SqlOptions) -> Dialect {
+/// Returns the forms for the schema that `options` select. Each transaction asks for the
+/// `requested_level` of isolation, if there is one.
+pub(super) fn dialect(options: &SqlOptions, requested_level: Option<&str>) -> Dialect {
     let indexed = match super::schema::index(&options.common) {
         Some(_) => "{table} FORCE INDEX (by_key)",
         None => "{table}",
     };
     let fill = |form: &str| form.replace("{indexed}", indexed).replace("{table}", "rashomon.store");
+    let complete = |&(part, form): &(Part, &str)| match (part, requested_level) {
+        (Begin | BeginReadOnly, Some(level)) => {
+            (part, format!("SET TRANSACTION ISOLATION LEVEL {level}; {form}"))
+        }
+        _ => (part, fill(form)),
+    };
     Dialect {
-        forms: FORMS.iter().map(|(part, form)| (*part, fill(form))).collect(),
+        forms: FORMS.iter().map(complete).collect(),
         values: VALUES.map(|pair| pair.map(String::from)),
         preparation: Preparation::Cached,
     }

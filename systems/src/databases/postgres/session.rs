@@ -14,6 +14,7 @@ use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{Client, Config, Error, NoTls, Row, SimpleQueryMessage, Socket, Statement};
 
 use super::schema::{CREATE_TABLE, Schema};
+use super::statements;
 use crate::client::sql::dialect::{Dialect, Preparation};
 use crate::client::sql::{self, Server, ServerError, SqlOptions};
 use crate::databases::binary::CommonSettings;
@@ -72,14 +73,22 @@ pub(crate) async fn query(server: &Server, statement: &str) -> Result<String, St
     Ok(first.unwrap_or_default().to_owned())
 }
 
+/// The isolation level of a session, by where it is requested.
+#[derive(Debug)]
+enum Isolation {
+    /// In the options of a connection to a server that Rashomon has started.
+    OfConnection(String),
+    /// By each transaction.
+    OfTransaction(String),
+}
+
 /// A connection to one server.
 #[derive(Debug)]
 pub(crate) struct Session {
     client: Client,
     /// The server's major version.
     pub(super) major: u32,
-    /// The isolation level that the connection's options set, if any.
-    level: String,
+    isolation: Isolation,
     cache: BTreeMap<String, Statement>,
 }
 
@@ -128,7 +137,8 @@ impl Session {
         // The connection task's result is not needed: it ends when the client is dropped, or on an
         // error that the client also returns.
         tokio::spawn(connection);
-        Ok(Session { client, major, level: String::new(), cache: BTreeMap::new() })
+        let isolation = Isolation::OfConnection(String::new());
+        Ok(Session { client, major, isolation, cache: BTreeMap::new() })
     }
 
     /// Prepares a statement with `count` parameters. Returns `None` if the transaction uses
@@ -154,16 +164,9 @@ impl Session {
 impl sql::Session for Session {
     type Error = Error;
 
-    const UPDATES_MAY_LAG: bool = false;
-
     async fn open_url(server: &Server, level: &str) -> Result<Self, Error> {
         let session = Session::from_url(server).await?;
-        let settings = format!(
-            "SET search_path = rashomon; SET default_transaction_isolation = '{}'",
-            level.to_lowercase()
-        );
-        transcript::note_setup(format_args!("{settings};  -- on each connection"));
-        session.client.batch_execute(&settings).await.map(|()| session)
+        Ok(Session { isolation: Isolation::OfTransaction(level.to_owned()), ..session })
     }
 
     /// Opens a connection for the isolation `level`. Connecting to a replica fails, because its data
@@ -171,11 +174,14 @@ impl sql::Session for Session {
     async fn open(address: SocketAddr, level: &str) -> Result<Self, Error> {
         let options = format!("-c default_transaction_isolation={}", level.replace('-', "\\ "));
         let session = Session::connect(address, &options, TargetSessionAttrs::ReadWrite).await?;
-        Ok(Session { level: level.to_owned(), ..session })
+        Ok(Session { isolation: Isolation::OfConnection(level.to_owned()), ..session })
     }
 
     fn dialect(&self, options: &SqlOptions) -> Dialect {
-        super::statements::dialect(options, &self.level, self.major)
+        match &self.isolation {
+            Isolation::OfConnection(level) => statements::dialect(options, level, self.major),
+            Isolation::OfTransaction(level) => statements::stateless_dialect(level, self.major),
+        }
     }
 
     async fn finish_prepared(&mut self) {
@@ -236,9 +242,9 @@ impl sql::Session for Session {
             why: why.clone().unwrap_or_else(|| with_causes(error)),
             codes: error.code().iter().map(|state| state.code().to_owned()).collect(),
             message: why.unwrap_or_default(),
-            is_definite_abort: error
-                .as_db_error()
-                .is_some_and(|it| rejects_commit(it.parsed_severity(), it.code().code())),
+            is_definite_abort: error.as_db_error().is_some_and(|it| {
+                rejects_commit(it.parsed_severity(), it.code().code(), it.message())
+            }),
             is_unavailable: error.code() == Some(&SqlState::READ_ONLY_SQL_TRANSACTION),
         }
     }
@@ -251,8 +257,12 @@ impl sql::Session for Session {
 /// <https://www.postgresql.org/docs/current/errcodes-appendix.html>. Any other error may follow the
 /// commit record. For example, a failed sync of the log is a PANIC (`issue_xlog_fsync` in
 /// `xlog.c`), and recovery may then commit.
-fn rejects_commit(severity: Option<Severity>, code: &str) -> bool {
+///
+/// YugabyteDB also gives 40001, with "expired or aborted", for any transaction that its coordinator no
+/// longer knows, even a committed one (`HandleTransactionNotFound`).
+fn rejects_commit(severity: Option<Severity>, code: &str, message: &str) -> bool {
     severity == Some(Severity::Error)
+        && !message.contains("expired or aborted")
         && (matches!(code, "40001" | "40P01") || code.starts_with("23"))
 }
 
@@ -263,13 +273,15 @@ mod tests {
     #[test]
     fn only_conflict_and_constraint_errors_prove_that_a_commit_failed() {
         for code in ["40001", "40P01", "23505"] {
-            assert!(rejects_commit(Some(Severity::Error), code), "{code}");
+            assert!(rejects_commit(Some(Severity::Error), code, ""), "{code}");
             for severity in [Some(Severity::Fatal), Some(Severity::Panic), None] {
-                assert!(!rejects_commit(severity, code), "{severity:?} {code}");
+                assert!(!rejects_commit(severity, code, ""), "{severity:?} {code}");
             }
         }
+        let expired = "Transaction 1 expired or aborted by a conflict";
+        assert!(!rejects_commit(Some(Severity::Error), "40001", expired));
         for code in ["40003", "08006", "08007", "53100", "57P01", "58030", "XX000"] {
-            assert!(!rejects_commit(Some(Severity::Error), code), "{code}");
+            assert!(!rejects_commit(Some(Severity::Error), code, ""), "{code}");
         }
     }
 }

@@ -97,6 +97,18 @@ pub(super) fn dialect(options: &SqlOptions, level: &str, major: u32) -> Dialect 
     }
 }
 
+/// Returns the forms for a user's database. They name the isolation `level` and the table's schema.
+pub(super) fn stateless_dialect(level: &str, major: u32) -> Dialect {
+    let mut dialect = dialect(&SqlOptions::default(), "", major);
+    for (part, form) in &mut dialect.forms {
+        *form = match part {
+            Begin | BeginReadOnly => format!("{form} ISOLATION LEVEL {level}"),
+            _ => form.replace(" store ", " rashomon.store "),
+        };
+    }
+    dialect
+}
+
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
@@ -113,6 +125,16 @@ mod tests {
         let dialect = dialect(&SqlOptions { common, ..SqlOptions::default() }, level, major);
         let (read, mut rng) = ("read x".parse().unwrap(), ChaCha8Rng::seed_from_u64(1));
         (0..1_000).map(|_| dialect.style(&read, is_varied, &mut rng)).collect()
+    }
+
+    #[test]
+    fn a_transaction_in_a_database_of_the_user_needs_no_state_of_its_session() {
+        let (write, mut rng) = ("write x 1".parse().unwrap(), ChaCha8Rng::seed_from_u64(1));
+        let style = stateless_dialect("SERIALIZABLE", 15).style(&write, false, &mut rng);
+        let [begin, requests @ .., _] = forms(&style);
+        assert_eq!(begin, "BEGIN ISOLATION LEVEL SERIALIZABLE; ");
+        assert!(requests.iter().all(|form| form.contains(" rashomon.store ")), "{requests:?}");
+        assert_eq!(style.preparation, Preparation::Unprepared);
     }
 
     fn forms(style: &Style) -> [&str; 8] {
