@@ -3,13 +3,15 @@
 A store as its author runs it: node N serves clients on port 1848N of HOSTS, and its peers on port 1849N. The first node
 has the data, and the others forward to it at 127.0.0.1, or `redirect` there. With `stale`, they cache what they read.
 With `one-error`, an absent key looks like a read at another node. With `forgets`, it is an error too, and a restart
-loses all keys. With `escapes`, a node exits if it cannot write to `directory`.
+loses all keys. With `escapes`, a node exits if it cannot write to `directory`. With `aliases`, three nodes first
+share one port on three addresses.
 """
 
 import os
 import socket
 import sys
 import threading
+import time
 import urllib.request
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
@@ -93,6 +95,34 @@ def serve(port):
         threading.Thread(target=server.serve_forever).start()
 
 
+def check_shared_localhost():
+    """Takes the first free address, and checks that each address leads to the node that has it."""
+    addresses = [(f"127.0.0.{last}", 18500) for last in (1, 2, 3)]
+    for own in addresses:
+        try:
+            server = socket.create_server(own)
+            break
+        except OSError:
+            pass
+
+    def answer():
+        while True:
+            with server.accept()[0] as connection:
+                connection.sendall(own[0].encode())
+
+    threading.Thread(target=answer).start()
+    for address in addresses:
+        with socket.socket(type=socket.SOCK_DGRAM) as probe:
+            probe.bind(("0.0.0.0", 0))
+            probe.connect(address)
+        while (client := socket.socket()).connect_ex(address) != 0:
+            client.close()
+            time.sleep(0.05)
+        assert client.recv(99).decode() == address[0]
+
+
+if habit == "aliases":
+    check_shared_localhost()
 os.makedirs("data", exist_ok=True)
 if habit == "forgets":
     for file in Path("data").iterdir():

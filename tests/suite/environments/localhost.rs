@@ -50,6 +50,12 @@ fn a_stale_read_on_localhost_is_a_violation() {
 }
 
 #[test]
+fn an_address_and_port_of_localhost_belong_to_one_node() {
+    let Some(dir) = store("127.0.0.1", PORTS, "aliases") else { return };
+    assert_shows(&run(&dir, NAMESPACES, SHORT_RUN), 0, &[]);
+}
+
+#[test]
 fn clients_follow_a_redirect_to_a_localhost_port() {
     let Some(dir) = store("127.0.0.1", PORTS, "redirect") else { return };
     assert_shows(&run(&dir, NAMESPACES, &format!("{SHORT_RUN} --concurrency 2")), 0, &[]);

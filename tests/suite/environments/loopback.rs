@@ -108,6 +108,7 @@ fn a_cut_stops_datagrams() {
         ("udp-batch", "n2 -> n1"),
         ("connected-udp", "n1 -> n2"),
         ("connected-udp", "n2 -> n1"),
+        ("bound-udp", "n2 -> n1"),
     ] {
         assert_cuts_agree(transport, &[links]);
     }
@@ -115,9 +116,10 @@ fn a_cut_stops_datagrams() {
 
 #[test]
 fn a_cut_that_traffic_can_bypass_does_not_count() {
-    for (transport, channel) in
-        [("bound-udp", "a UDP socket that is bound and then connected"), ("unix", "a Unix socket")]
-    {
+    for (transport, channel) in [
+        ("fixed-udp", "a UDP socket that binds a fixed port and then connects"),
+        ("unix", "a Unix socket"),
+    ] {
         // The Unix sockets are in the project.
         let Some(dir) = store("", transport, "", "confine = false") else { return };
         assert_shows(
@@ -145,7 +147,7 @@ fn socket_calls_have_the_same_results_and_reach_no_other_service() {
         Vec::from_iter(log.lines().filter(|line| line.starts_with("survey")).map(str::to_owned))
     };
     let expected = survey(NAMESPACES);
-    assert_eq!(expected.len(), 27);
+    assert_eq!(expected.len(), 29);
     assert_eq!(survey(LOOPBACK), expected);
     service.set_nonblocking(true).unwrap();
     datagrams.set_nonblocking(true).unwrap();

@@ -85,6 +85,8 @@ def forward(request):
                 client.connect((first, PEER_PORT))
         if transport == "bound-udp":
             client.bind((host, 0))
+        if transport == "fixed-udp":
+            client.bind((host, PEER_PORT + 10 + client.fileno()))
         client.settimeout(TIMEOUT)
         special = {"unix": f"{shared}/socket", "tcp6": (f"::ffff:{first}", PEER_PORT)}
         address = special.get(transport, (first, PEER_PORT))
@@ -185,8 +187,15 @@ def connect_after_refusal(timeout):
                 return codes, accepted.recv(1), client.getpeername() == address
 
 
-def look_up_route(ip, port=PEER_PORT + 4):
+def connect_once_it_listens(client, address):
+    with socket.create_server(address):
+        return client.connect_ex(address)
+
+
+def look_up_route(ip, port=PEER_PORT + 4, binds=False):
     with socket.socket(type=socket.SOCK_DGRAM) as probe:
+        if binds:
+            probe.bind(("0.0.0.0", 0))
         probe.connect((ip, port))
         return probe.getpeername() == (ip, port), probe.getsockname()[0] == host or ip == "127.0.0.1"
 
@@ -225,6 +234,8 @@ def print_survey(port, path):
         "route to a peer": lambda: look_up_route(first),
         "route to itself": lambda: look_up_route(host),
         "route to localhost": lambda: look_up_route("127.0.0.1"),
+        "route of a bound socket": lambda: look_up_route("127.0.0.1", binds=True),
+        "refusal, then a server": lambda: connect_without_blocking(host, connect_once_it_listens),
         "peer of a new socket": lambda: socket.socket().getpeername(),
     }
     for name, call in calls.items():

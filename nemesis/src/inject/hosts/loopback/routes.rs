@@ -49,8 +49,8 @@ pub(super) struct Routes {
     runtime: tokio::runtime::Handle,
     /// The listener of the proxy for each link and port.
     proxies: BTreeMap<(Link, u16), TcpListener>,
-    /// The entrance of the UDP relay for each link and port.
-    relays: BTreeMap<(Link, u16), SocketAddrV4>,
+    /// The entrance of the UDP relay for each sender and destination.
+    relays: BTreeMap<(Node, SocketAddr), SocketAddrV4>,
     relay_tasks: JoinSet<()>,
     /// A socket that reserves a port at which nothing listens.
     closed_port: Option<OwnedFd>,
@@ -146,11 +146,17 @@ impl Routes {
         self.sockets.get(&node).is_some_and(|sockets| sockets.udp_ports.contains(&address))
     }
 
-    /// Returns the node that has `port` on a shared `localhost`. If none listens there now, that is one
-    /// that has, because a cut must hide that it is down.
-    pub(super) fn localhost_owner(&self, port: u16, is_udp: bool) -> Option<Node> {
-        let address = |node| SocketAddrV4::new(self.subnet.address(node), port);
-        let nodes = || self.sockets.keys().copied().filter(|_| self.shares_localhost);
+    /// Returns whether the public port of `node` gets what is sent to `address` of `localhost`.
+    pub(super) fn accepts_at(&self, node: Node, address: SocketAddr, is_udp: bool) -> bool {
+        self.sockets.get(&node).is_some_and(|sockets| sockets.accepts_at(address, is_udp))
+    }
+
+    /// Returns the node that has `wanted` on a shared `localhost`. If none listens there now, that is
+    /// one that has, because a cut must hide that it is down.
+    pub(super) fn localhost_owner(&self, wanted: SocketAddr, is_udp: bool) -> Option<Node> {
+        let address = |node| SocketAddrV4::new(self.subnet.address(node), wanted.port());
+        let accepts = |node: &Node| self.shares_localhost && self.accepts_at(*node, wanted, is_udp);
+        let nodes = || self.sockets.keys().copied().filter(accepts);
         if is_udp {
             return nodes().find(|&node| self.has_udp_port(node, address(node)));
         }
@@ -201,28 +207,36 @@ impl Routes {
         }
     }
 
-    /// Returns the address of the relay that leads datagrams over `link` to `port`.
-    pub(super) fn relay(&mut self, link @ (from, to): Link, port: u16) -> Result<SocketAddrV4> {
-        if let Some(address) = self.relays.get(&(link, port)) {
+    /// Returns the node that gets the datagrams for `destination` now, and its real address.
+    pub(super) fn udp_receiver(&self, destination: SocketAddr) -> Option<(Node, SocketAddrV4)> {
+        let node = self.subnet.node_with(destination.ip());
+        let node = node.or_else(|| self.localhost_owner(destination, true))?;
+        Some((node, SocketAddrV4::new(self.subnet.address(node), destination.port())))
+    }
+
+    /// Returns the address of the relay that leads the datagrams of `from` to `destination`.
+    pub(super) fn relay(&mut self, from: Node, destination: SocketAddr) -> Result<SocketAddrV4> {
+        if let Some(address) = self.relays.get(&(from, destination)) {
             return Ok(*address);
         }
-        self.open_relay(link, port).map_err(|error| {
-            self.failure
-                .get_or_insert(format!("the UDP relay from {from} to {to} failed: {error}"));
+        self.open_relay(from, destination).map_err(|error| {
+            self.failure.get_or_insert(format!(
+                "the UDP relay from {from} to {destination} failed: {error}"
+            ));
             Errno::NOBUFS
         })
     }
 
-    fn open_relay(&mut self, link: Link, port: u16) -> std::io::Result<SocketAddrV4> {
-        let host = self.subnet.proxy_address(link.1);
+    fn open_relay(&mut self, from: Node, destination: SocketAddr) -> std::io::Result<SocketAddrV4> {
+        let host =
+            self.subnet.proxy_address(self.subnet.node_with(destination.ip()).unwrap_or(from));
         let entrance = UdpSocket::bind((host, 0)).inspect_err(Shortage::note)?;
         entrance.set_nonblocking(true)?;
         let address = SocketAddrV4::new(host, entrance.local_addr()?.port());
         let _context = self.runtime.enter();
         let entrance = tokio::net::UdpSocket::from_std(entrance)?;
-        let target = SocketAddrV4::new(self.subnet.address(link.1), port);
-        self.relay_tasks.spawn(udp_relay::serve(entrance, self.own.clone(), link, target));
-        self.relays.insert((link, port), address);
+        self.relay_tasks.spawn(udp_relay::serve(entrance, self.own.clone(), from, destination));
+        self.relays.insert((from, destination), address);
         Ok(address)
     }
 

@@ -12,7 +12,7 @@ use tokio::net::UdpSocket;
 use tokio::task::JoinSet;
 
 use super::WeakRoutes;
-use crate::inject::hosts::switch::packet_filter::Link;
+use crate::language::nodes::Node;
 
 const DATAGRAM_BYTES_MAX: usize = 65_536;
 /// The number of senders above which the one that has been silent longest loses its socket. A node may
@@ -29,12 +29,13 @@ struct Sender {
     last_used: u64,
 }
 
-/// Forwards the datagrams that arrive at `entrance` over `link` to `target`, and the replies back.
+/// Forwards the datagrams of `from` that arrive at `entrance` to the node that has `destination`, and the
+/// replies back.
 pub(super) async fn serve(
     entrance: UdpSocket,
     routes: WeakRoutes,
-    link: Link,
-    target: SocketAddrV4,
+    from: Node,
+    destination: SocketAddr,
 ) {
     let entrance = Arc::new(entrance);
     let mut senders: HashMap<SocketAddr, Sender> = HashMap::new();
@@ -45,8 +46,9 @@ pub(super) async fn serve(
             continue;
         };
         let Some(routes) = routes.upgrade() else { return };
-        if routes.lock().drops_datagram(link, length as u64)
-            || !routes.lock().has_udp_port(link.1, target)
+        let Some((to, target)) = routes.lock().udp_receiver(destination) else { continue };
+        if routes.lock().drops_datagram((from, to), length as u64)
+            || !routes.lock().has_udp_port(to, target)
         {
             continue;
         }
@@ -55,11 +57,9 @@ pub(super) async fn serve(
             if let Some((&oldest, _)) = oldest.filter(|_| senders.len() >= SENDERS_MAX) {
                 let closed =
                     senders.remove(&oldest).and_then(|sender| sender.socket.local_addr().ok());
-                closed
-                    .into_iter()
-                    .for_each(|address| routes.lock().close_udp_port(link.0, address));
+                closed.into_iter().for_each(|address| routes.lock().close_udp_port(from, address));
             }
-            let socket = routes.lock().open_udp_port(link.0);
+            let socket = routes.lock().open_udp_port(from);
             let Ok(sender) =
                 socket.and_then(|socket| Sender::new(socket, &entrance, source, target))
             else {

@@ -19,7 +19,7 @@ impl SocketCall<'_> {
                 (peer, vec![SocketAddrV4::new(self.routes.subnet.address(peer), address.port())])
             }
             Destination::Outside => return Err(Errno::NETUNREACH),
-            _ => (self.node, self.local_candidates(address).collect()),
+            _ => (self.node, self.local_candidates(address, true).collect()),
         };
         Ok(candidates.into_iter().find(|candidate| self.routes.has_udp_port(owner, *candidate)))
     }
@@ -32,23 +32,23 @@ impl SocketCall<'_> {
 
     /// Returns the real address to which a new UDP socket connects for `address`.
     pub(super) fn connect_new_udp(&mut self, address: SocketAddr) -> Result<SocketAddrV4> {
-        if let Destination::Peer(peer) = self.destination(address.ip()) {
-            return self.routes.relay((self.node, peer), address.port());
+        if let Destination::Peer(_) = self.destination(address.ip()) {
+            return self.routes.relay(self.node, address);
         }
         if let Some(target) = self.udp_target(address)? {
             return Ok(target);
         }
-        // Any node may yet bind that port, and the datagrams would silently miss it.
+        // Any node may yet bind that port, and the relay finds it then.
         if self.routes.shares_localhost && address.ip() != self.host() {
-            return Err(Errno::CONNREFUSED);
+            return self.routes.relay(self.node, address);
         }
-        let first = self.local_candidates(address).next().ok_or(Errno::CONNREFUSED)?;
+        let first = self.local_candidates(address, true).next().ok_or(Errno::CONNREFUSED)?;
         // A socket that only looks up a route must not fail. A relay keeps it from the machine's program.
         Self::unbound_target(first)
-            .or_else(|_| self.routes.relay((self.node, self.node), address.port()))
+            .or_else(|_| self.routes.relay(self.node, (self.host(), address.port()).into()))
     }
 
-    /// Answers `connect` for a UDP socket that has an address. Only the kernel can connect it, so no
+    /// Answers `connect` for a UDP socket that has chosen its port, or has been used. Only the kernel can connect it, so no
     /// fault affects its datagrams.
     pub(super) fn connect_bound_udp(&mut self, address: SocketAddr) -> Result<Answer> {
         let resolved = self.resolve(address, true);
@@ -62,8 +62,10 @@ impl SocketCall<'_> {
         };
         self.check_not_redirected(address, target)?;
         if let Destination::Peer(peer) = destination {
-            self.routes
-                .note_bypass((self.node, peer), "a UDP socket that is bound and then connected");
+            self.routes.note_bypass(
+                (self.node, peer),
+                "a UDP socket that binds a fixed port and then connects",
+            );
         }
         let inode = self.inode()?;
         self.sockets()?.peers.remove(&inode);

@@ -6,9 +6,10 @@
 //! through here. This guards against misconfiguration, not against a malicious program.
 
 mod datagrams;
+mod shared_localhost;
 pub(crate) mod sockets;
 
-use std::net::{IpAddr, Ipv4Addr, SocketAddr, SocketAddrV4, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, SocketAddrV4};
 use std::os::fd::OwnedFd;
 use std::path::Path;
 
@@ -24,7 +25,7 @@ use crate::os::seccomp::caller::{Address, Caller};
 use crate::os::seccomp::{self, Answer, Notification};
 use crate::os::shortage::Shortage;
 use crate::os::socket_options::bind_without_port;
-use sockets::{NewSocket, Sockets};
+use sockets::{NewSocket, Refusal, Sockets};
 
 /// Returns the filter that reports the calls which create a socket or name an address.
 pub(super) fn filter() -> Vec<sock_filter> {
@@ -142,21 +143,6 @@ impl SocketCall<'_> {
         }
     }
 
-    /// Returns the address that stands for `address` in the network: that of a peer, if it has this port
-    /// on a shared `localhost`, and the node itself has not.
-    fn resolve(&self, address: SocketAddr, is_udp: bool) -> SocketAddr {
-        let is_own = |candidate| match is_udp {
-            true => self.routes.has_udp_port(self.node, candidate),
-            false => self.routes.is_listening(self.node, candidate),
-        };
-        let is_shared = self.routes.shares_localhost
-            && matches!(self.destination(address.ip()), Destination::Localhost)
-            && !self.local_candidates(address).any(is_own);
-        let owner =
-            is_shared.then(|| self.routes.localhost_owner(address.port(), is_udp)).flatten();
-        owner.map_or(address, |owner| (self.routes.subnet.address(owner), address.port()).into())
-    }
-
     /// Takes the copy of the caller's socket, if it is new. Dropping that closes the copy.
     fn take_copy(&mut self) -> Result<Option<NewSocket>> {
         let inode = self.inode()?;
@@ -214,8 +200,8 @@ impl SocketCall<'_> {
         };
         let socket = self.take_copy()?.ok_or(Errno::INVAL)?;
         let bound = self.bind_copy(&socket, address);
-        // A TCP socket may yet connect.
-        if !socket.is_udp || bound.is_err() {
+        // The socket may yet connect. Rust, Java and Node bind each UDP socket to port 0 before that.
+        if !socket.is_udp || address.port() == 0 || bound.is_err() {
             self.keep_copy(socket)?;
         }
         bound.map(|()| Answer::Return(0))
@@ -230,7 +216,7 @@ impl SocketCall<'_> {
             Destination::Peer(_) | Destination::Outside => return Err(Errno::ADDRNOTAVAIL),
             Destination::Localhost => {
                 let is_public = match self.routes.shares_localhost {
-                    true => self.claim_public_port(address, socket.is_udp)?,
+                    true => self.claim_public_port(socket, address)?,
                     false => ip.is_unspecified() && !is_ipv6_only,
                 };
                 if is_public {
@@ -254,25 +240,6 @@ impl SocketCall<'_> {
         Ok(())
     }
 
-    /// Returns whether a socket that binds `address` of a shared `localhost` gets the node's public
-    /// address. It does unless the node has that port open for another address, as for IPv4 and IPv6.
-    fn claim_public_port(&mut self, address: SocketAddr, is_udp: bool) -> Result<bool> {
-        let public = SocketAddrV4::new(self.host(), address.port());
-        let is_bound = |socket: &NewSocket| !socket.is_udp && socket.local_address() == Ok(public);
-        let is_taken = match is_udp {
-            true => self.routes.has_udp_port(self.node, public) && UdpSocket::bind(public).is_err(),
-            false => {
-                self.routes.is_listening(self.node, public)
-                    || self.sockets()?.new.values().any(is_bound)
-            }
-        };
-        let ports = &mut self.sockets()?.localhost_ports;
-        if !is_taken {
-            ports.insert((address.port(), is_udp), address.ip());
-        }
-        Ok(ports.get(&(address.port(), is_udp)) == Some(&address.ip()))
-    }
-
     fn listen(&mut self) -> Result<Answer> {
         if let Some(socket) = self.take_copy()? {
             let address = socket.ensure_bound(self.host())?;
@@ -291,7 +258,8 @@ impl SocketCall<'_> {
         let answer = self.connect_copy(&socket, address);
         if matches!(answer, Err(Errno::CONNREFUSED)) && !socket.is_udp && !socket.blocks() {
             // The kernel reports that refusal later, and only it can wake the caller's poll.
-            self.sockets()?.refused.insert(socket.inode, socket.is_ipv6);
+            let refusal = Refusal { is_ipv6: socket.is_ipv6, is_reported: false };
+            self.sockets()?.refused.insert(socket.inode, refusal);
             socket.allow_ipv4();
             return socket.connect(self.routes.closed_address()?);
         }
@@ -309,7 +277,11 @@ impl SocketCall<'_> {
             return self.connect_bound_udp(address);
         }
         let inode = self.inode()?;
-        if let Some(&is_ipv6) = self.sockets()?.refused.get(&inode) {
+        if let Some(Refusal { is_ipv6, is_reported }) = self.sockets()?.refused.get_mut(&inode) {
+            if !std::mem::replace(is_reported, true) {
+                return Err(Errno::CONNREFUSED);
+            }
+            let is_ipv6 = *is_ipv6;
             return self.connect_after_refusal(address, is_ipv6);
         }
         // Programs ask in this way for the result of the first call. The kernel must not see the
@@ -357,7 +329,7 @@ impl SocketCall<'_> {
             Destination::Peer(peer) => self.routes.proxy((self.node, peer), address.port())?,
             Destination::Outside => return Err(Errno::NETUNREACH),
             Destination::Own | Destination::Localhost => {
-                let mut candidates = self.local_candidates(address);
+                let mut candidates = self.local_candidates(address, false);
                 let listening =
                     candidates.find(|candidate| self.routes.is_listening(self.node, *candidate));
                 listening.ok_or(Errno::CONNREFUSED)?
@@ -372,12 +344,17 @@ impl SocketCall<'_> {
     }
 
     /// Returns the real addresses of the sockets on the node's own host that `address` may mean.
-    fn local_candidates(&self, address: SocketAddr) -> impl Iterator<Item = SocketAddrV4> + use<> {
+    fn local_candidates(
+        &self,
+        address: SocketAddr,
+        is_udp: bool,
+    ) -> impl Iterator<Item = SocketAddrV4> + use<> {
+        let is_public = address.ip() == self.host();
         let private = self.routes.subnet.private_address(self.node, address.ip());
-        let private = (address.ip() != self.host()).then_some(private);
-        private
+        let reaches_public = is_public || self.routes.accepts_at(self.node, address, is_udp);
+        [(!is_public).then_some(private), reaches_public.then_some(self.host())]
             .into_iter()
-            .chain([self.host()])
+            .flatten()
             .map(move |ip| SocketAddrV4::new(ip, address.port()))
     }
 

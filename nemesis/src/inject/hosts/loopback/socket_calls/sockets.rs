@@ -15,14 +15,14 @@ use crate::os::seccomp::caller::Caller;
 /// What is known about the sockets of one node.
 #[derive(Debug, Default)]
 pub(crate) struct Sockets {
-    /// The sockets that still lack an address, by inode.
+    /// The sockets that may still get an address, by inode.
     pub(super) new: HashMap<u64, NewSocket>,
     /// The inodes of those that the node seemed to have closed. It may have kept a duplicate.
     pub(super) abandoned: HashSet<u64>,
     /// The address that each redirected socket believes to be connected to, by inode.
     pub(super) peers: HashMap<u64, SocketAddr>,
-    /// The inodes of the sockets whose connection is being refused, each with whether it is of IPv6.
-    pub(super) refused: HashMap<u64, bool>,
+    /// The sockets whose connection was refused without blocking, by inode.
+    pub(super) refused: HashMap<u64, Refusal>,
     /// The address of a shared `localhost` that each public port stands for, by its number and whether it
     /// is for UDP.
     pub(super) localhost_ports: HashMap<(u16, bool), IpAddr>,
@@ -33,7 +33,30 @@ pub(crate) struct Sockets {
     pub(super) unix_paths: HashSet<PathBuf>,
 }
 
+/// The refusal of a socket's connection.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Refusal {
+    pub(super) is_ipv6: bool,
+    /// Whether a later `connect` has failed with it. Only the one after that tries again.
+    pub(super) is_reported: bool,
+}
+
 impl Sockets {
+    /// Returns whether the node's public port gets what is sent to `address` of a shared `localhost`.
+    /// Only the addresses of IPv4 are told apart, because a name may resolve to either family.
+    pub(crate) fn accepts_at(&self, address: SocketAddr, is_udp: bool) -> bool {
+        match (self.localhost_ports.get(&(address.port(), is_udp)), address.ip()) {
+            (Some(bound @ IpAddr::V4(_)), wanted @ IpAddr::V4(_)) => overlap(*bound, wanted),
+            _ => true,
+        }
+    }
+
+    /// Returns whether the node's public port stands for an address that excludes binding `address`.
+    pub(super) fn conflicts_with(&self, address: SocketAddr, is_udp: bool) -> bool {
+        let bound = self.localhost_ports.get(&(address.port(), is_udp));
+        bound.is_some_and(|bound| overlap(*bound, address.ip()))
+    }
+
     pub(crate) fn has_listened(&self, address: SocketAddrV4) -> bool {
         self.tcp_ports.contains(&address)
     }
@@ -43,8 +66,16 @@ impl Sockets {
         let closed = self
             .new
             .extract_if(|inode, socket| socket.owner.inode(socket.descriptor) != Ok(*inode));
-        self.abandoned.extend(closed.map(|(inode, _)| inode));
+        // A UDP socket that has an address works without its copy.
+        let needs_copy = |socket: &NewSocket| !(socket.is_udp && socket.is_bound());
+        self.abandoned.extend(closed.filter(|(_, it)| needs_copy(it)).map(|(inode, _)| inode));
     }
+}
+
+/// Returns whether two addresses of one family have one in common.
+fn overlap(one: IpAddr, other: IpAddr) -> bool {
+    one.is_ipv4() == other.is_ipv4()
+        && (one == other || one.is_unspecified() || other.is_unspecified())
 }
 
 /// This process's copy of a node's socket.
@@ -74,6 +105,16 @@ impl NewSocket {
             IpAddr::V4(ip) => Ok(SocketAddrV4::new(ip, address.port())),
             IpAddr::V6(_) => Ok(SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, address.port())),
         }
+    }
+
+    fn is_bound(&self) -> bool {
+        self.local_address().is_ok_and(|address| address.port() != 0)
+    }
+
+    /// Returns whether the kernel would let the socket bind an address that another one has.
+    pub(super) fn shares_its_port(&self) -> bool {
+        sockopt::socket_reuseport(&self.file) == Ok(true)
+            || self.is_udp && sockopt::socket_reuseaddr(&self.file) == Ok(true)
     }
 
     /// Lets an IPv6 socket use IPv4 addresses, because loopback has only one of IPv6.
