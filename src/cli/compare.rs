@@ -120,9 +120,26 @@ const DEFAULT_TIME_LIMIT: Duration = Duration::from_secs(15);
 const DEFAULT_NODES: u16 = 5;
 
 /// Returns the cluster size closest to [`DEFAULT_NODES`] that all replicated `stores` support.
-fn common_size(stores: &[SelectedStore]) -> u16 {
-    let sizes = stores.iter().map(|store| store.0.nodes().0).filter(|sizes| *sizes.end() > 1);
-    sizes.fold(DEFAULT_NODES, |nodes, sizes| nodes.clamp(*sizes.start(), *sizes.end()))
+fn common_size(stores: &[SelectedStore]) -> Result<u16, String> {
+    let sizes_of = |store: &SelectedStore| match store.0.nodes() {
+        (_, usual) if store.0.properties().keeps_size => usual..=usual,
+        (sizes, _) => sizes,
+    };
+    let all = stores.iter().map(|store| (store, sizes_of(store)));
+    let replicated: Vec<_> = all.filter(|(_, sizes)| *sizes.end() > 1).collect();
+    let most_needed = replicated.iter().max_by_key(|(_, sizes)| sizes.start());
+    let least_allowed = replicated.iter().min_by_key(|(_, sizes)| sizes.end());
+    let Some(((large, needed), (small, allowed))) = most_needed.zip(least_allowed) else {
+        return Ok(DEFAULT_NODES);
+    };
+    let (needed, allowed) = (*needed.start(), *allowed.end());
+    if needed > allowed {
+        return Err(format!(
+            "{large} needs {needed} nodes, but {small} runs with {allowed}: give both stores the \
+             same number, with `count` in a store file or with --nodes"
+        ));
+    }
+    Ok(DEFAULT_NODES.clamp(needed, allowed))
 }
 
 /// Returns the requested workload, or else the first that all stores support.
@@ -168,7 +185,7 @@ fn resolve_arguments(arguments: &CompareArguments) -> Result<Resolved, Failure> 
         options.store = vec!["raft".into(), "eventual".into()];
     }
     let stores = options.stores()?;
-    let nodes = options.plan.nodes.unwrap_or_else(|| common_size(&stores));
+    let nodes = options.plan.nodes.map_or_else(|| common_size(&stores), Ok)?;
     let (mut candidates, mut capabilities): (Vec<Candidate>, Vec<_>) = Default::default();
     for selected in &stores {
         let name = selected.to_string();

@@ -19,6 +19,8 @@ pub struct Properties {
     pub recovery_timeout: Option<Duration>,
     /// The place where the user states the store's claims.
     pub claims: ClaimSource,
+    /// Whether the store runs with its usual number of nodes, unless the user asks for another.
+    pub keeps_size: bool,
     /// Whether the store is one of Rashomon's own, whose recovery is tested by rotating the leader.
     pub is_builtin: bool,
     /// Whether the nodes share `localhost`, so that they must run on loopback addresses.

@@ -49,7 +49,6 @@ use crate::programs::command_line;
 use clients::smoke_test;
 use clients::smoke_test::survey::Survey;
 use format::file::File;
-use format::ports::Ports;
 use format::settings::CONFINE_SETTING;
 use nodes::cluster::StoreFileCluster;
 use nodes::external::ExternalCluster;
@@ -212,14 +211,7 @@ impl System for StoreFileDefinition {
     }
 
     fn nodes(&self) -> (RangeInclusive<u16>, u16) {
-        match u16::try_from(self.file.topology.running().count().max(self.file.nodes.len())).ok() {
-            _ if self.file.command_setup.is_embedded => (1..=1, 1),
-            Some(0) | None => match &self.file.port {
-                Ports::Listed(ports) => (1..=ports.len() as u16, ports.len() as u16),
-                ports => (1..=ports.of_each().map_or(7, |ports| ports.len().min(7) as u16), 3),
-            },
-            Some(fixed) => (fixed..=fixed, fixed),
-        }
+        self.file.sizes()
     }
 
     fn profile(&self, nodes: u16) -> Result<Profile, Unsuitable> {
@@ -264,6 +256,7 @@ impl System for StoreFileDefinition {
         properties.recovery_timeout =
             self.file.recovery_timeout_ms.map(|time| Duration::from_millis(time.get().into()));
         properties.claims = ClaimSource::StoreFile;
+        properties.keeps_size = !self.file.follows_size();
         properties.assumes_contact = self.file.assume_contact;
         properties.has_unstated_clocks = !self.file.states_clocks;
         properties.shares_localhost = self.file.port.of_each().is_some();

@@ -9,6 +9,7 @@ pub(crate) mod roles;
 #[cfg(feature = "schema")]
 pub mod schema;
 pub(crate) mod settings;
+mod size;
 pub(crate) mod template;
 pub(crate) mod validation;
 mod vary;

@@ -84,7 +84,7 @@ impl Role {
 
 /// Deserializes a node count from a number or a string. A string is allowed so that the count can
 /// be a placeholder such as `"{shards}"`.
-fn count<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<u16>, D::Error> {
+pub(super) fn count<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<u16>, D::Error> {
     let value = toml::Value::deserialize(deserializer)?;
     let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     text.parse()

@@ -296,6 +296,7 @@ impl File {
         if self.port.of_each().is_some() && (!self.starts_nodes() || self.compose.is_some()) {
             return Err("`port` can differ between nodes only if `start` starts them".into());
         }
+        self.check_count()?;
         self.check_containers()?;
         let lacks_services = self.compose.is_some() && self.project.is_none();
         let groups = self.topology.groups().into_iter().map(|(first, _)| &*first.group);

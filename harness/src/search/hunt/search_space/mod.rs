@@ -91,8 +91,8 @@ impl Space {
         let mut targets = Vec::new();
         for (index, system) in systems.iter().enumerate() {
             let usual = profile(*system, nodes)?.0;
-            let mut sizes =
-                if nodes.is_some() { Vec::new() } else { CLUSTER_SIZE_WEIGHTS.to_vec() };
+            let has_one_size = nodes.is_some() || system.properties().keeps_size;
+            let mut sizes = if has_one_size { Vec::new() } else { CLUSTER_SIZE_WEIGHTS.to_vec() };
             if sizes.iter().all(|(nodes, _)| *nodes != usual) {
                 sizes.push((usual, DEFAULT_SIZE_WEIGHT));
             }

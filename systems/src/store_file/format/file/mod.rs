@@ -77,6 +77,11 @@ pub(crate) struct File {
     /// directory. Without it, nodes run the entry point of their `image`. It excludes `roles`,
     /// `compose` and `nodes`.
     pub(crate) start: Option<Template<NodeScope>>,
+    /// The number of nodes that `start` starts, if the store runs with no other. Default: three, and
+    /// `compare` and `hunt` choose other sizes if the nodes are given `{nodes}`, `{peers}` or `{count}`.
+    #[serde(default, deserialize_with = "super::roles::count")]
+    #[cfg_attr(feature = "schema", schemars(extend("type" = ["integer", "string"])))]
+    pub(crate) count: Option<u16>,
     /// The path of a Compose file, whose services are the nodes. `[settings]` are its variables too.
     pub(crate) compose: Option<PathBuf>,
     /// How the services of the Compose file are used.

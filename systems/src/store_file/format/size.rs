@@ -1,0 +1,63 @@
+//! The cluster sizes that a store file allows.
+
+use std::ops::RangeInclusive;
+
+use super::file::File;
+use super::ports::Ports;
+use super::roles::NODES_MAX;
+use super::template::{NodeScope, Template};
+
+/// The size of a cluster whose file states none.
+const USUAL_NODES: u16 = 3;
+/// The largest size of such a cluster.
+const UNSTATED_NODES_MAX: u16 = 7;
+
+impl File {
+    /// Returns the sizes with which the store can run, and the usual one.
+    pub(crate) fn sizes(&self) -> (RangeInclusive<u16>, u16) {
+        let described = self.topology.running().count().max(self.nodes.len()) as u16;
+        match (self.count.unwrap_or(described), &self.port) {
+            _ if self.command_setup.is_embedded => (1..=1, 1),
+            (0, Ports::Listed(ports)) => (1..=ports.len() as u16, ports.len() as u16),
+            (0, _) => (1..=self.port_count().min(UNSTATED_NODES_MAX), USUAL_NODES),
+            (fixed, _) => (fixed..=fixed, fixed),
+        }
+    }
+
+    /// Returns the number of nodes for which `port` has a value.
+    fn port_count(&self) -> u16 {
+        self.port.of_each().map_or(NODES_MAX, |ports| ports.len().min(NODES_MAX)) as u16
+    }
+
+    /// Returns whether the nodes learn the size of their cluster. Otherwise their commands may name each
+    /// of the usual nodes, so that further ones would not join.
+    pub(crate) fn follows_size(&self) -> bool {
+        let steps = self.setup.iter().flat_map(|step| {
+            let target = step.request.as_ref().map(|request| &request.target);
+            [&step.run, &step.body, &step.sql].into_iter().flatten().chain(target)
+        });
+        let commands = self.start.iter().chain(&self.init).chain(self.command.iter().flatten());
+        let follows = |template: &Template<NodeScope>| {
+            ["count", "nodes", "peers"].iter().any(|name| template.uses_placeholder(name))
+        };
+        commands.chain(self.env.values()).chain(steps).any(follows)
+    }
+
+    /// Checks the top-level `count`.
+    pub(super) fn check_count(&self) -> Result<(), String> {
+        let Some(count) = self.count else { return Ok(()) };
+        if !self.roles.is_empty() || self.compose.is_some() || !self.nodes.is_empty() {
+            return Err(
+                "`count` cannot be used with `roles`, `compose` or `nodes`, which give the \
+                        number of nodes: remove it"
+                    .into(),
+            );
+        }
+        match self.port_count() {
+            most if (1..=most).contains(&count) => Ok(()),
+            most => {
+                Err(format!("`count` must be from 1 to {most}, and `port` must serve each node"))
+            }
+        }
+    }
+}
