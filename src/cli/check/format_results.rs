@@ -74,7 +74,8 @@ impl HistoryResult {
                     VerdictKind::Unknown => CaseOutcome::Unknown,
                 },
                 why: checked.report.why().to_owned(),
-                details: format_violation_proof(&checked.report)
+                details: reason_of_failure(&checked.report)
+                    + &format_violation_proof(&checked.report)
                     + &format_reading(&checked.report, &Look::default()).into_ansi()
                     + &checked
                         .report
@@ -90,7 +91,7 @@ impl HistoryResult {
                 name: failed.file.clone(),
                 ending: CaseOutcome::Error,
                 why: failed.why.clone(),
-                details: String::new(),
+                details: failed.why.clone(),
                 operations: 0,
                 seconds: 0.0,
             },
@@ -298,6 +299,14 @@ fn verification_lines(checked: &Report) -> Vec<String> {
 }
 
 /// Formats the operations that prove a violation. Returns an empty string for a valid history.
+/// Returns the first line of a failed test case, whose message GitLab does not show.
+fn reason_of_failure(checked: &Report) -> String {
+    match checked.verdict() {
+        VerdictKind::Valid => String::new(),
+        VerdictKind::Violation | VerdictKind::Unknown => format!("{}\n", checked.why()),
+    }
+}
+
 fn format_violation_proof(checked: &Report) -> String {
     match checked.verdict() {
         VerdictKind::Valid => String::new(),

@@ -1,5 +1,6 @@
 //! `rashomon convert`: converts a history to another format, and reports any information lost.
 
+use std::borrow::Cow;
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -8,10 +9,10 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use rashomon_campaign::internal::output::overwrite_error;
-use rashomon_checker::history::Format;
+use rashomon_checker::history::{Format, Value};
 use rashomon_checker::internal::common::text::one_line;
 use rashomon_checker::internal::history::error::{Problem, ReadError};
-use rashomon_checker::internal::history::event::Event;
+use rashomon_checker::internal::history::event::{Event, EventType, Process};
 use rashomon_checker::internal::history::read::{
     ReadOptions, Visited, describe_reading, visit_file,
 };
@@ -102,7 +103,8 @@ fn convert_history(arguments: &ConvertArguments) -> Result<String, ConvertError>
         .map_err(|error| ConvertError::Write(output.clone(), error))?;
     let options =
         ReadOptions { format: arguments.from, keyed: arguments.keyed, ..ReadOptions::default() };
-    let (hashes, visited) = write_converted(input, options, &partial.path, format)?;
+    let form = OutputForm::of(input, options, format)?;
+    let (hashes, visited) = write_converted(input, options, &partial.path, form)?;
     for warning in &visited.warnings {
         print_stderr!("warning: {}: {warning}", one_line(input.display()));
     }
@@ -110,7 +112,7 @@ fn convert_history(arguments: &ConvertArguments) -> Result<String, ConvertError>
     for line in describe_reading(input, options)? {
         print_stderr!("warning: {}: {line}", one_line(input.display()));
     }
-    if let Some(loss) = describe_conversion_loss(input, options, &partial.path, format, &hashes)? {
+    if let Some(loss) = describe_conversion_loss(input, options, &partial.path, form, &hashes)? {
         print_stderr!("warning: {}: {loss}", one_line(output.display()));
     }
     let size = |path: &Path| fs::metadata(path).map_or(0, |file| file.len());
@@ -135,7 +137,10 @@ fn is_earlier_convert_output(file: &Path, format: Format) -> bool {
     let is_recorded = run.plan().exists() && run.history().file_name() == file.file_name();
     !is_recorded
         && TempOutput::create_next_to(file).is_ok_and(|copy| {
-            write_converted(file, ReadOptions::default(), &copy.path, format).is_ok()
+            let options = ReadOptions::default();
+            OutputForm::of(file, options, format)
+                .and_then(|form| write_converted(file, options, &copy.path, form))
+                .is_ok()
                 && fs::read(file).ok() == fs::read(&copy.path).ok()
         })
 }
@@ -161,12 +166,51 @@ impl Drop for TempOutput {
     }
 }
 
+/// How the output is written.
+#[derive(Clone, Copy)]
+struct OutputForm {
+    format: Format,
+    /// Whether values are `[key value]` pairs, as in Jepsen, whose checkers ignore `:key`.
+    has_pairs: bool,
+}
+
+impl OutputForm {
+    /// Chooses pairs for EDN if every operation of `input` has a key, and a `read` lets readers
+    /// recognise them. Porcupine's `get` keeps its `:key`.
+    fn of(input: &Path, options: ReadOptions, format: Format) -> Result<Self, ConvertError> {
+        let (mut are_all_keyed, mut has_read) = (true, false);
+        if format == Format::Edn {
+            visit_file(input, options, |events| {
+                for event in events.iter().filter(|it| matches!(it.process, Process::Client(_))) {
+                    are_all_keyed &= event.key.is_some();
+                    has_read |= event.kind == EventType::Invoke
+                        && &*event.f == "read"
+                        && event.value.is_nil();
+                }
+                Ok::<_, ConvertError>(())
+            })?;
+        }
+        Ok(OutputForm { format, has_pairs: are_all_keyed && has_read })
+    }
+
+    /// Returns `event` as it is written.
+    fn written(self, event: &Event) -> Cow<'_, Event> {
+        match (&event.key, &event.process) {
+            (Some(key), Process::Client(_)) if self.has_pairs => {
+                let value = Value::list([key.clone(), event.value.clone()]);
+                Cow::Owned(Event { key: None, value, ..event.clone() })
+            }
+            _ => Cow::Borrowed(event),
+        }
+    }
+}
+
 /// Converts `input` to `output`. Returns a hash of each event, and the reader's summary.
 fn write_converted(
     input: &Path,
     options: ReadOptions,
     output: &Path,
-    format: Format,
+    form: OutputForm,
 ) -> Result<(Vec<u64>, Visited), ConvertError> {
     let failed = |error: io::Error| ConvertError::Write(output.to_owned(), error);
     let mut writer: Option<Writer<BufWriter<File>>> = None;
@@ -174,10 +218,14 @@ fn write_converted(
     let visited = visit_file(input, options, |events| {
         if writer.is_none() {
             let out = BufWriter::new(File::create(output).map_err(failed)?);
-            writer = Some(Writer::new(out, format).map_err(failed)?);
+            writer = Some(Writer::new(out, form.format).map_err(failed)?);
         }
         for event in events {
-            writer.as_mut().map_or(Ok(()), |writer| writer.write_event(event)).map_err(failed)?;
+            let written = form.written(event);
+            writer
+                .as_mut()
+                .map_or(Ok(()), |writer| writer.write_event(&written))
+                .map_err(failed)?;
             hashes.push(hash_event(event));
         }
         Ok::<_, ConvertError>(())
@@ -202,11 +250,14 @@ fn describe_conversion_loss(
     input: &Path,
     options: ReadOptions,
     output: &Path,
-    format: Format,
+    form: OutputForm,
     hashes: &[u64],
 ) -> Result<Option<String>, ConvertError> {
-    let read_back =
-        ReadOptions { format: Some(format), keyed: Some(false), ..ReadOptions::default() };
+    let read_back = ReadOptions {
+        format: Some(form.format),
+        keyed: Some(form.has_pairs),
+        ..ReadOptions::default()
+    };
     let (mut position, mut changed, mut first) = (0, 0u64, None);
     visit_file(output, read_back, |events| {
         for event in events {
