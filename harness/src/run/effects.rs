@@ -21,6 +21,8 @@ pub enum Alarm {
     Triggered(usize),
     /// The next batch of schedule steps should be generated.
     Schedule,
+    /// A fault that was injected late has lasted long enough.
+    Healing,
     /// The leader should be polled.
     Watch,
     /// A membership or leadership request should be sent, retried or abandoned.

@@ -391,6 +391,7 @@ impl Run {
             }
             Alarm::Triggered(number) if working => self.faults.on_step_triggered(number, out),
             Alarm::Schedule if working => self.faults.generate_steps(out),
+            Alarm::Healing if working => self.faults.start_next_command(out),
             Alarm::Watch => {
                 out.push(Effect::Ask(Query::Watch));
                 self.restart_exited_nodes();

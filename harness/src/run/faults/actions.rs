@@ -146,6 +146,7 @@ impl FaultScheduler {
         if took_effect {
             out.record(fault_log::took_effect(id));
         }
+        self.lateness.on_in_place(id, out.now);
         self.open.push(OpenFault { id, action, took_effect, done: 0 });
     }
 

@@ -7,6 +7,7 @@ mod actions;
 mod custom;
 pub(crate) mod directives;
 pub(crate) mod failovers;
+mod lateness;
 mod membership;
 pub(crate) mod pacing;
 mod quiet;
@@ -40,6 +41,7 @@ use crate::system::profile::Profile;
 use crate::system::{Applied, Leader};
 use directives::Directives;
 use failovers::Failovers;
+use lateness::Lateness;
 use pacing::Pacing;
 use quiet::QuietPeriod;
 use roles::RoleTracker;
@@ -107,6 +109,7 @@ pub(super) struct FaultScheduler {
     stopped: StoppedNodes,
     quiet: QuietPeriod,
     tracker: RoleTracker,
+    lateness: Lateness,
     /// Number of responses to leader queries ([`Query::Strike`]) to ignore, because the steps that
     /// made them were postponed.
     stale_answers: usize,
@@ -231,6 +234,7 @@ impl FaultScheduler {
             stopped: StoppedNodes::default(),
             quiet: QuietPeriod::default(),
             tracker: RoleTracker::default(),
+            lateness: Lateness::default(),
         }
     }
 
@@ -485,11 +489,14 @@ impl FaultScheduler {
     }
 
     /// Starts the next command, unless one is in progress.
-    fn start_next_command(&mut self, out: &mut EffectQueue) {
+    pub(super) fn start_next_command(&mut self, out: &mut EffectQueue) {
         if self.current.is_some() {
             return;
         }
         self.finish_crash_point_fault(out);
+        if self.holds_back_healing(out) {
+            return;
+        }
         match self.commands.pop_front() {
             Some(FaultCommand::Fire(number)) => {
                 self.current = Some(RunningFaultCommand::Fire(number));
@@ -590,6 +597,7 @@ impl FaultScheduler {
                 if let Some(lasts) = sequence.and_then(|it| *it.get(&number)?) {
                     self.heal_later(number, &step.fault, (out.now, lasts), out);
                 }
+                self.note_planned_time(number, step);
                 self.start_injection(number, resolved, out);
             } else {
                 // The end of a `for` clause comes at any time, so it leaves the victim unchanged.
