@@ -307,7 +307,7 @@ async fn run_client(
         count += 1;
         match answer.outcome {
             _ if now < begin => {}
-            Outcome::Ok(_) => samples.latencies.push(now - invoked),
+            Outcome::Ok(_) | Outcome::Mismatch { .. } => samples.latencies.push(now - invoked),
             Outcome::Fail(error) | Outcome::Info(error) => samples.failures.push(error),
         }
     }

@@ -4,11 +4,12 @@
 /// [simulated](crate::Test::simulated) test.
 ///
 /// Write `rashomon::virtual_std!();` once in a test binary, outside any function. It replaces the C
-/// functions `clock_gettime`, `getrandom` and `syscall` in that binary. Only the nodes of a simulated run
-/// see a difference: other tests, and threads that a store starts itself, keep the real ones.
+/// functions `clock_gettime`, `gettimeofday`, `time`, `getrandom` and `syscall` in that binary. Only the
+/// nodes of a simulated run see a difference: other tests, and threads that a store starts itself, keep
+/// the real ones.
 ///
-/// This needs Linux with glibc, on x86-64 or ARM64. Elsewhere the line does nothing, and `std::time`
-/// stays real.
+/// This needs Linux with glibc, on x86-64 or ARM64. Elsewhere the line does nothing. A simulated test
+/// fails without its effect, unless it has the option `--without-virtual-std`.
 #[macro_export]
 macro_rules! virtual_std {
     () => {
@@ -25,6 +26,16 @@ macro_rules! virtual_std {
             unsafe extern "C" fn clock_gettime(clock: c_int, result: *mut c_void) -> c_int {
                 // SAFETY: the C function has the same contract, here and below.
                 unsafe { $crate::internal::replacements::clock_gettime(clock, result) }
+            }
+
+            #[unsafe(no_mangle)]
+            unsafe extern "C" fn gettimeofday(result: *mut c_void, zone: *mut c_void) -> c_int {
+                unsafe { $crate::internal::replacements::gettimeofday(result, zone) }
+            }
+
+            #[unsafe(no_mangle)]
+            unsafe extern "C" fn time(result: *mut c_long) -> c_long {
+                unsafe { $crate::internal::replacements::time(result) }
             }
 
             #[unsafe(no_mangle)]

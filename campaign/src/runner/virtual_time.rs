@@ -171,7 +171,7 @@ impl VirtualRuns<'_> {
         if must_recur && !self.recurs_in_real_time(is_deterministic)? {
             return Err(RunnerError::NeedsRealTime(format!(
                 "a failure did not recur at the speed of real time, so a node may depend on a thread \
-                 or on `std::time`; add `rashomon::virtual_std!()`. The failure was: {}",
+                 or on a clock that is not virtual, such as the times of files. The failure was: {}",
                 results.why
             )));
         }

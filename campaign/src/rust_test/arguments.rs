@@ -23,7 +23,7 @@ use crate::runner::jobs::{
 /// The number of runs that cannot be executed after which the others would probably fail alike.
 const ERRORS_MAX: u32 = 3;
 
-/// The options of a test. Apart from the last two, they mean the same as in `rashomon campaign`.
+/// The options of a test. Apart from the last three, they mean the same as in `rashomon campaign`.
 #[derive(Clone, Debug, Parser)]
 #[command(no_binary_name = true, disable_help_flag = true)]
 #[command(mut_arg("nemesis", repeatable))]
@@ -53,6 +53,9 @@ pub(super) struct Arguments {
     /// Minimise a violation in virtual time with the work that typically takes this long
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     minimise_time: Option<Duration>,
+    /// Simulate the nodes even if `std::time` stays real
+    #[arg(long)]
+    pub(super) without_virtual_std: bool,
 }
 
 impl Arguments {

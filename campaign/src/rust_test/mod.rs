@@ -83,7 +83,8 @@ impl<E: Embedded> Test<E> {
     ///
     /// Only a test has `--once` and `--minimise-time`. The former runs the first seed a single time and
     /// prints the nodes' logs, without repeating or minimising a violation. The latter limits minimising
-    /// in virtual time, by default to two minutes.
+    /// in virtual time, by default to two minutes. `--without-virtual-std` lets a simulated test run
+    /// without [`virtual_std!`](crate::virtual_std).
     pub fn options(mut self, options: &str) -> Self {
         self.options = self.options.and_then(|mut all| all.add(options).map(|()| all));
         self
@@ -100,7 +101,7 @@ impl<E: Embedded> Test<E> {
     /// default faults are then a random walk over partitions, delays, kills, pauses and admin actions.
     ///
     /// The nodes must wait only for `tokio::time`, their own tasks and the
-    /// [`Network`](crate::Network). If they use `std::time` or `rand`, add [`virtual_std!`](crate::virtual_std).
+    /// [`Network`](crate::Network). The test binary needs [`virtual_std!`](crate::virtual_std).
     pub fn simulated(self) -> Self {
         Test { is_simulated: true, ..self }
     }

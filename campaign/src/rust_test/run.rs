@@ -11,6 +11,7 @@ use rashomon_harness::internal::system::properties::Properties;
 use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::System;
+use rashomon_nemesis::internal::os::virtual_std;
 use tokio::sync::watch;
 
 use super::commands::{Commands, VARIABLE};
@@ -48,6 +49,9 @@ pub(super) fn run(test: Invocation) -> Result<(Ending, String), Failure> {
     let commands = Commands::new(test.command, &overrides, test.is_simulated)?;
     let arguments = options.arguments()?;
     arguments.junit.iter().try_for_each(|path| OutputKind::Junit.remove_earlier(path))?;
+    if test.is_simulated && !arguments.without_virtual_std && !virtual_std::is_installed() {
+        return Err(real_clocks_error().into());
+    }
     let mut properties = Properties::default();
     properties.has_unstated_clocks = arguments.plan.clocks.is_none();
     let of_store = commands.clone();
@@ -73,6 +77,25 @@ pub(super) fn run(test: Invocation) -> Result<(Ending, String), Failure> {
     // A node that blocks must not keep the test from ending.
     runtime.shutdown_background();
     Ok(summarise(&arguments, &settings, notes, result?, directory.path()))
+}
+
+/// Explains why a simulated test does not run with the real standard clocks.
+fn real_clocks_error() -> String {
+    let is_supported = cfg!(all(
+        target_os = "linux",
+        target_env = "gnu",
+        any(target_arch = "x86_64", target_arch = "aarch64")
+    ));
+    let remedy = match is_supported {
+        true => "write `rashomon::virtual_std!();` once in this test binary, outside any function",
+        false => {
+            "`rashomon::virtual_std!()` has no effect on this system, so test on Linux with glibc"
+        }
+    };
+    format!(
+        "`std::time` would hardly move in this simulated test, so no lease would expire: {remedy}. If \
+         the store uses only `tokio::time`, you can instead add `.options(\"--without-virtual-std\")`"
+    )
 }
 
 /// Returns the directory for a test's files: beside the `deps` of Cargo's profile, or else `runs`.

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashSet};
 use std::process::Command;
-use std::sync::{Arc, Condvar, Mutex};
+use std::sync::{Arc, Condvar, LazyLock, Mutex, Once};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -13,6 +13,7 @@ use crate::failure;
 const CHECKS_CLOCKS: u8 = 0;
 const RECORDS_RANDOM_NUMBERS: u8 = 1;
 const HAS_A_LEASE: u8 = 2;
+const USES_OTHER_CLOCKS: u8 = 3;
 
 /// What the nodes have got from each source of randomness.
 static RANDOM: Mutex<Vec<[String; 3]>> = Mutex::new(Vec::new());
@@ -60,7 +61,23 @@ fn wait_for_a_thread() {
     });
 }
 
+/// Does what fails if virtual clocks stand still, or disagree with those that are not replaced.
+async fn use_other_clocks(setup: &Setup) {
+    static START: LazyLock<Instant> = LazyLock::new(Instant::now);
+    let file = setup.data.join("snapshot");
+    std::fs::write(&file, "x").unwrap();
+    assert!(file.metadata().unwrap().modified().unwrap().elapsed().is_ok());
+    let before = START.elapsed();
+    tokio::time::sleep(Duration::from_millis(50)).await;
+    assert!(START.elapsed() > before);
+    let calibration = Instant::now();
+    while calibration.elapsed() < Duration::from_millis(2) {}
+}
+
 fn random_numbers() -> [String; 3] {
+    // Like the keys of `ahash`, this is drawn only in the first run of a process.
+    static KEYS: Once = Once::new();
+    KEYS.call_once(|| old_getrandom::getrandom(&mut [0; 64]).unwrap());
     // The crate `getrandom` 0.2, and so `rand` 0.8, makes the system call itself.
     let mut old = [0; 8];
     old_getrandom::getrandom(&mut old).unwrap();
@@ -80,6 +97,7 @@ impl<const KIND: u8> Embedded for Counter<KIND> {
                 tokio::spawn(check_clocks());
             }
             RECORDS_RANDOM_NUMBERS => RANDOM.lock().unwrap().push(random_numbers()),
+            USES_OTHER_CLOCKS => use_other_clocks(&setup).await,
             _ => {}
         }
         Ok(Counter { node: setup.node, count: setup.disk("count"), started: Instant::now() })
@@ -109,6 +127,13 @@ fn simulated<const KIND: u8>(seed: u64) -> Test<Counter<KIND>> {
 #[test]
 fn the_standard_clocks_of_a_node_agree_with_tokio_through_pauses_and_restarts() {
     simulated::<CHECKS_CLOCKS>(1).run();
+}
+
+#[test]
+fn the_standard_clocks_agree_with_files_and_statics_and_let_a_spin_end() {
+    let real = Test::<Counter<USES_OTHER_CLOCKS>>::new().seeds(1..=1);
+    real.options("--time-limit 500ms --rate 50 --nemesis none").run();
+    simulated::<USES_OTHER_CLOCKS>(1).run();
 }
 
 #[test]

@@ -12,6 +12,7 @@ use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 use rashomon_nemesis::internal::inject::link::{LinkImpact, Links};
 use rashomon_nemesis::internal::language::fault::node_fault::KeptFaults;
 use rashomon_nemesis::internal::os::runtime_sockets::RuntimeSockets;
+use rashomon_nemesis::internal::os::virtual_std::Clocks;
 use rashomon_nemesis::{Action, Node, NodeFault, Part, Shutdown};
 use tokio::task::JoinSet;
 
@@ -21,6 +22,7 @@ use super::context::{Machine, NodeContext};
 use super::log::{LogSettings, Logging, NodeLog};
 use super::nodes::{Api, Nodes, Process};
 use super::runtime::NodeRuntime;
+use super::threads::Resources;
 use super::virtual_time::Simulation;
 use super::{Embedded, Setup, StartError, lock};
 use crate::client::{ClusterHandle, Endpoint};
@@ -57,7 +59,7 @@ pub(super) struct EmbeddedCluster<E> {
     /// The nodes that have left the cluster, and never start again.
     retired: BTreeSet<Node>,
     /// The tasks that kill them.
-    retirements: JoinSet<()>,
+    retirements: JoinSet<Resources>,
     log_settings: Arc<LogSettings>,
     /// Generates the nodes' seeds.
     rng: ChaCha8Rng,
@@ -178,6 +180,8 @@ impl<E: Embedded> EmbeddedCluster<E> {
         let runtime = Arc::new(NodeRuntime::new(context, self.simulation.is_some())?);
         let setup = if let Some(simulation) = &self.simulation {
             simulation.add(&runtime);
+            // All nodes share this thread, and mostly start theirs at once.
+            runtime.context.tag.apply();
             Setup { node, address: NO_ADDRESS, peers, data }
         } else {
             let address = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?;
@@ -186,10 +190,15 @@ impl<E: Embedded> EmbeddedCluster<E> {
             lock(&self.bypass).add(node, address, RuntimeSockets::of_current_runtime());
             Setup { node, address, peers, data }
         };
+        let resources = Resources {
+            context: runtime.context.clone(),
+            data: setup.data.clone(),
+            address: self.simulation.is_none().then_some(setup.address),
+        };
         let starting = runtime.tokio().spawn(async { E::start(setup).await });
         // In real time, another program may have taken the port, or a thread may still hold a lock.
         if !self.simulation.as_ref().is_some_and(|simulation| simulation.has_begun()) {
-            return Ok(Process { node: Arc::new(starting.await??), runtime });
+            return Ok(Process { node: Arc::new(starting.await??), runtime, resources });
         }
         let Ok(started) = tokio::time::timeout(RESTART_TIMEOUT, starting).await else {
             let message = format!(
@@ -209,13 +218,26 @@ impl<E: Embedded> EmbeddedCluster<E> {
                 .context
                 .set_crash(&format!("cannot start {occasion}: {error}\nfatal error: {error}"));
         }
-        Ok(Process { runtime, node: Arc::new(started?) })
+        Ok(Process { runtime, node: Arc::new(started?), resources })
     }
 
-    async fn kill(&self, nodes: &BTreeSet<Node>) {
+    async fn kill(&self, nodes: &BTreeSet<Node>) -> Vec<Resources> {
+        let mut resources = Vec::new();
         for process in self.take_down(nodes) {
-            process.kill().await;
+            resources.push(process.kill().await);
         }
+        resources
+    }
+
+    /// Kills `nodes` as a crash would. Fails if one of them lives on in a thread.
+    async fn crash(&self, nodes: &BTreeSet<Node>) -> Result<(), SystemError> {
+        let resources = self.kill(nodes).await;
+        let wait = move || resources.iter().try_for_each(Resources::await_release);
+        let released = match self.simulation {
+            Some(_) => wait(),
+            None => tokio::task::spawn_blocking(wait).await.unwrap_or(Ok(())),
+        };
+        released.map_err(SystemError::Missing)
     }
 
     /// Pauses those of `nodes` that are up. Returns whether all their tasks have stopped in time.
@@ -292,7 +314,7 @@ impl<E: Embedded> EmbeddedCluster<E> {
             Action::Heal => _ = self.links.heal(),
             Action::Shutdown(Shutdown::Kill, nodes) => {
                 applied.took_effect = is_any_up(nodes);
-                self.kill(nodes).await;
+                self.crash(nodes).await?;
             }
             Action::Restart(nodes) => self.start(nodes).await?,
             Action::Add(nodes) => {
@@ -326,6 +348,9 @@ impl<E: Embedded> EmbeddedCluster<E> {
 impl<E> Drop for EmbeddedCluster<E> {
     fn drop(&mut self) {
         self.machines.values().for_each(|machine| machine.log.save());
+        if self.simulation.is_none() {
+            Clocks::note_real_run();
+        }
     }
 }
 
@@ -386,7 +411,9 @@ impl<E: Embedded> Cluster for EmbeddedCluster<E> {
     }
 
     fn final_finding(&self, _stalled: Duration) -> Option<Finding> {
-        lock(&self.bypass).finding()
+        let panic = self.machines.values().find_map(|machine| machine.thread_panic.get());
+        let panic = panic.map(|panic| Finding::new(FindingKind::Undecided, panic));
+        panic.or_else(|| lock(&self.bypass).finding())
     }
 
     fn settled<'a>(&'a self, nodes: &'a BTreeSet<Node>) -> BoxFuture<'a, Result<(), Unsettled>> {

@@ -15,14 +15,15 @@ use std::time::Duration;
 
 use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 use rashomon_nemesis::Node;
+use rashomon_nemesis::internal::os::thread_tags::ThreadTag;
 use rashomon_nemesis::internal::os::virtual_std;
 use tokio::sync::Notify;
 use tracing::Dispatch;
 use tracing::dispatcher::{self, DefaultGuard};
 
-use super::lock;
 use super::log::NodeLog;
 use super::turn::TICK;
+use super::{lock, threads};
 
 /// What survives a node's crashes.
 #[derive(Debug)]
@@ -35,6 +36,8 @@ pub(super) struct Machine {
     /// The addresses of the node's proxies.
     pub(super) peers: Mutex<BTreeMap<Node, SocketAddr>>,
     pub(super) log: Arc<NodeLog>,
+    /// Describes the first panic on a thread that may have worked for the node.
+    pub(super) thread_panic: OnceLock<String>,
     /// Passes events to `log`.
     dispatch: Dispatch,
 }
@@ -47,6 +50,7 @@ impl Machine {
             disks: Mutex::default(),
             initial_size,
             peers: Mutex::default(),
+            thread_panic: OnceLock::new(),
             dispatch: Dispatch::new(log.clone()),
             log,
         }
@@ -78,6 +82,8 @@ impl Drop for Entered {
 pub(super) struct NodeContext {
     pub(super) node: Node,
     pub(super) seed: u64,
+    /// The tag of the node's threads, and of those that it starts.
+    pub(super) tag: ThreadTag,
     pub(super) machine: Arc<Machine>,
     /// The cluster's [`Nodes`](super::nodes::Nodes).
     pub(super) nodes: Weak<dyn Any + Send + Sync>,
@@ -109,13 +115,17 @@ impl NodeContext {
                     earlier(info);
                 }
                 Some(context) => context.record_panic(info),
-                None => earlier(info),
+                None => {
+                    threads::note_panic(&describe(info));
+                    earlier(info);
+                }
             }));
         });
         let crash = OnceLock::new();
-        Arc::new(NodeContext {
+        let context = Arc::new(NodeContext {
             node: machine.node,
             seed,
+            tag: ThreadTag::unique(),
             machine,
             nodes,
             ticks: OnceLock::new(),
@@ -123,7 +133,9 @@ impl NodeContext {
             panics: Mutex::default(),
             is_killed: AtomicBool::new(false),
             killed: Notify::new(),
-        })
+        });
+        threads::watch(&context);
+        context
     }
 
     /// Returns the node that this thread belongs to, if any.
@@ -144,6 +156,7 @@ impl NodeContext {
 
     /// Makes this thread belong to the node until it ends.
     pub(super) fn own_thread(self: &Arc<Self>) {
+        self.tag.apply();
         OWNER.set(Some(self.enter()));
     }
 
@@ -193,7 +206,7 @@ impl NodeContext {
 
     /// Logs the first panic at each place, and records the node's crash. A node that is being killed may panic.
     fn record_panic(&self, info: &PanicHookInfo<'_>) {
-        let location = info.location().map(|place| format!(" at {place}")).unwrap_or_default();
+        let location = location_of(info);
         if self.is_killed() || !lock(&self.panics).insert(location.clone()) {
             return;
         }
@@ -204,10 +217,19 @@ impl NodeContext {
         let frames = backtrace.map(|trace| trace.to_string()).unwrap_or_default();
         log.write_crash(format_args!("panicked{location}: {message}\n{frames}"));
         // A summary shows only the first line. The others identify the panic, as in a process's log.
-        let first_line = message.lines().next().unwrap_or_default();
         let report = format!("thread '{}' panicked{location}:\n{message}", self.node);
-        self.set_crash(&format!("panicked{location}: {first_line}\n{report}"));
+        self.set_crash(&format!("{}\n{report}", describe(info)));
     }
+}
+
+fn location_of(info: &PanicHookInfo<'_>) -> String {
+    info.location().map(|place| format!(" at {place}")).unwrap_or_default()
+}
+
+/// Returns one line that continues a sentence about what has panicked.
+fn describe(info: &PanicHookInfo<'_>) -> String {
+    let first_line = message_of(info).lines().next().unwrap_or_default();
+    format!("panicked{}: {first_line}", location_of(info))
 }
 
 fn message_of<'a>(info: &'a PanicHookInfo<'_>) -> &'a str {

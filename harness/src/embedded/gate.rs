@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Condvar, Mutex, PoisonError};
 use std::time::Duration;
 
-use rashomon_nemesis::internal::os::virtual_std::{self, WallClock};
+use rashomon_nemesis::internal::os::virtual_std::{self, Clocks};
 
 use super::lock;
 
@@ -32,8 +32,8 @@ struct Threads {
     left: u64,
     is_open: bool,
     openings: u32,
-    /// Passes from thread to thread, so that its readings keep rising.
-    wall_clock: WallClock,
+    /// They pass from thread to thread, so that their readings keep rising.
+    clocks: Clocks,
 }
 
 impl Gate {
@@ -49,7 +49,7 @@ impl Gate {
             threads.released = threads.left;
         }
         threads.expected += 1;
-        threads.wall_clock = virtual_std::wall_clock();
+        threads.clocks = Clocks::of_thread();
         self.is_holding.store(!threads.is_open, Relaxed);
     }
 
@@ -59,7 +59,7 @@ impl Gate {
             |threads: &mut Threads| !threads.is_open && threads.passed == threads.released;
         let threads = self.changed.wait_while(lock(&self.threads), is_held);
         let mut threads = threads.unwrap_or_else(PoisonError::into_inner);
-        virtual_std::set_wall_clock(threads.wall_clock);
+        threads.clocks.install();
         threads.passed += 1;
         threads.passed
     }
@@ -67,14 +67,14 @@ impl Gate {
     pub(super) fn leave(&self) {
         let mut threads = lock(&self.threads);
         threads.left += 1;
-        threads.wall_clock = virtual_std::wall_clock();
+        threads.clocks = Clocks::of_thread();
         self.changed.notify_all();
     }
 
     /// Releases the threads one after another, and waits until they have left or the gate is open.
     pub(super) fn release(&self) {
         let mut threads = lock(&self.threads);
-        threads.wall_clock = virtual_std::wall_clock();
+        threads.clocks = Clocks::of_thread();
         while !threads.is_open && threads.left < threads.expected {
             threads.released += 1;
             self.changed.notify_all();
@@ -86,7 +86,7 @@ impl Gate {
                 self.open_with(&mut threads);
             }
         }
-        virtual_std::set_wall_clock(threads.wall_clock);
+        threads.clocks.install();
         self.is_holding.store(false, Relaxed);
     }
 

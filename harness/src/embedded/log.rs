@@ -58,7 +58,10 @@ impl LogSettings {
         simulation: Option<Arc<Simulation>>,
     ) -> Self {
         let default = || Targets::new().with_default(Level::INFO);
-        let text = env::var(VARIABLE).ok().filter(|text| !text.is_empty());
+        // `Targets` would read an empty entry as the level `error`.
+        let text = env::var(VARIABLE).unwrap_or_default();
+        let entries: Vec<_> = text.split(',').map(str::trim).filter(|it| !it.is_empty()).collect();
+        let text = (!entries.is_empty()).then(|| entries.join(","));
         let (targets, error) = match text.map(|text| text.parse::<Targets>()) {
             Some(Ok(targets)) => (targets, None),
             Some(Err(error)) => (default(), Some(error.to_string())),

@@ -22,6 +22,7 @@ mod network;
 mod nodes;
 mod runtime;
 mod session;
+mod threads;
 mod turn;
 mod virtual_time;
 

@@ -17,6 +17,7 @@ use super::admin::Call;
 use super::context::NodeContext;
 use super::runtime::{Message, NodeRuntime};
 use super::session::Session;
+use super::threads::Resources;
 use super::{Embedded, lock};
 use crate::client::connection::{Connection, NODE_DOWN, SessionKind};
 use crate::client::status::{NotServing, StatusResult};
@@ -34,13 +35,15 @@ const LATE_REDIRECT: Duration = Duration::from_millis(10);
 pub(super) struct Process<E> {
     pub(super) runtime: Arc<NodeRuntime>,
     pub(super) node: Arc<E>,
+    pub(super) resources: Resources,
 }
 
 impl<E: Embedded> Process<E> {
     /// Kills the node. Returns once its tasks are dropped, and its ports and files are released.
     /// A panic in a destructor is ignored, because the node is crashing anyway.
-    pub(super) async fn kill(self) {
-        let Process { runtime, node } = self;
+    /// The result lists what its own threads may still hold.
+    pub(super) async fn kill(self) -> Resources {
+        let Process { runtime, node, resources } = self;
         let context = runtime.context.clone();
         context.kill();
         if runtime.turns.is_some() {
@@ -49,7 +52,7 @@ impl<E: Embedded> Process<E> {
             let _entered = handle.enter();
             // The runtime waits for blocking work, which may wait for something that the node owns.
             context.catch_panic(|| drop((node, runtime)));
-            return;
+            return resources;
         }
         let shut_down = move || {
             let _entered = context.enter();
@@ -57,6 +60,7 @@ impl<E: Embedded> Process<E> {
             drop(node);
         };
         let _ = tokio::task::spawn_blocking(shut_down).await;
+        resources
     }
 }
 
@@ -128,7 +132,7 @@ impl<E> Nodes<E> {
 
     /// Returns `node`, unless it is down.
     pub(super) fn target(&self, node: Node) -> Option<Target<E>> {
-        lock(&self.processes).get(&node).map(|Process { runtime, node }| Target {
+        lock(&self.processes).get(&node).map(|Process { runtime, node, .. }| Target {
             node: node.clone(),
             runtime: runtime.tokio().handle().clone(),
             context: runtime.context.clone(),

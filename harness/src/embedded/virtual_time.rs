@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use rashomon_checker::internal::verdict::finding::Finding;
-use rashomon_nemesis::internal::os::virtual_std;
+use rashomon_nemesis::internal::os::virtual_std::{self, Clocks};
 use rashomon_nemesis::{Action, Node};
 use tokio::runtime::Builder;
 
@@ -95,6 +95,8 @@ impl Simulation {
             let _is_running = is_running;
             // The nodes share this thread's generators, which the harness may be the first to use.
             virtual_std::set_seed(seed);
+            let clocks = if pace == Pace::Real { Clocks::real() } else { Clocks::repeatable() };
+            clocks.install();
             shared.drive(seed, pace, start(shared.clone()))
         })?;
         // Counting the waits, instead of reading a clock, leaves out a suspension of the machine.
@@ -164,6 +166,7 @@ impl Simulation {
         // lose the wake-up of a future that exhausts its budget just as `block_on` returns.
         let mut run = FuturesUnordered::from_iter([tokio::task::unconstrained(run)]);
         let mut run = pin!(run.select_next_some());
+        let start = Instant::now();
         while !self.is_over.load(Relaxed) {
             if let Ok(output) =
                 harness.block_on(async { tokio::time::timeout(TICK, &mut run).await })
@@ -174,8 +177,12 @@ impl Simulation {
             self.advance_nodes(tick)?;
             let is_early =
                 self.workload_start.get().is_some_and(|start| tick < start + FIRST_TICKS);
-            if pace == Pace::Real || pace == Pace::RealAtFirst && is_early {
-                self.wait_in_real_time()?;
+            match pace {
+                Pace::Real => {
+                    self.wait_in_real_time((TICK * tick).saturating_sub(start.elapsed()))?;
+                }
+                Pace::RealAtFirst if is_early => self.wait_in_real_time(TICK)?,
+                Pace::RealAtFirst | Pace::Fast => {}
             }
         }
         Ok(harness.block_on(run))
@@ -212,13 +219,13 @@ impl Simulation {
         Ok(())
     }
 
-    /// Sleeps for one tick. Only another thread can wake a task in that time.
-    fn wait_in_real_time(&self) -> Result<(), Obstacle> {
+    /// Sleeps for this `time`, in which only another thread can wake a task.
+    fn wait_in_real_time(&self, time: Duration) -> Result<(), Obstacle> {
         let woken = |runtime: &NodeRuntime| runtime.tokio().metrics().global_queue_depth();
         let nodes = lock(&self.nodes);
         let runtimes = nodes.iter().filter_map(|runtime| runtime.upgrade());
         let before: Vec<_> = runtimes.map(|runtime| (woken(&runtime), runtime)).collect();
-        thread::sleep(TICK);
+        thread::sleep(time);
         match before.iter().find(|(tasks, runtime)| woken(runtime) > *tasks) {
             Some((_, runtime)) => Err(Obstacle::Thread(runtime.context.node)),
             None => Ok(()),

@@ -24,6 +24,7 @@ pub mod seccomp;
 pub mod shortage;
 #[cfg(target_os = "linux")]
 pub(crate) mod socket_options;
+pub mod thread_tags;
 #[cfg_attr(not(target_os = "linux"), allow(dead_code, reason = "only Linux runs the tools"))]
 pub mod tool;
 pub mod virtual_std;

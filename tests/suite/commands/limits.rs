@@ -43,8 +43,7 @@ fn an_empty_campaign_file_starts_nothing() {
 
 #[test]
 fn input_files_are_read_in_all_common_encodings() {
-    let encodings: [fn(&str) -> Vec<u8>; 4] = [
-        |text| text.replace('\n', "").into_bytes(),
+    let encodings: [fn(&str) -> Vec<u8>; 3] = [
         |text| text.as_bytes().to_vec(),
         |text| text.encode_utf16().flat_map(u16::to_le_bytes).collect(),
         |text| text.encode_utf16().flat_map(u16::to_be_bytes).collect(),

@@ -175,7 +175,11 @@ services:
     let dir = programs.directory.sibling();
     dir.write("compose.yaml", compose.replace("IMAGE", &programs.image()));
     fs::create_dir(dir.path().join("main")).unwrap();
-    let script = dir.write("main/eventually_check", "#!/bin/sh\ntest -e \"$EXPECTED\"\n");
+    let check = r#"#!/bin/sh
+test -e "$EXPECTED" || exit
+echo '{"antithesis_assert":{"hit":true,"must_hit":true,"assert_type":"always","display_type":"Always","message":"found","id":"found","condition":true}}' >>"$ANTITHESIS_OUTPUT_DIR/sdk.jsonl"
+"#;
+    let script = dir.write("main/eventually_check", check);
     fs::set_permissions(script, fs::Permissions::from_mode(0o755)).unwrap();
     // Only the image has `/entry`, and only this machine has the binary.
     let binary = programs.rashomon.to_str().unwrap();

@@ -103,7 +103,12 @@ impl<const CLOCK: u8, const DELAY: u64> Embedded for Replica<CLOCK, DELAY> {
 fn simulated<const CLOCK: u8, const DELAY: u64>() -> Test<Replica<CLOCK, DELAY>> {
     let options = "--time-limit 2s --rate 300 --jobs 1 --recovery-timeout 2s \
                    --schedule 'at 1s cut n1 | rest'";
-    Test::new().simulated().seeds(1..=1).options(options).options(&format!("--expect {EVENTUAL}"))
+    Test::new()
+        .simulated()
+        .options("--without-virtual-std")
+        .seeds(1..=1)
+        .options(options)
+        .options(&format!("--expect {EVENTUAL}"))
 }
 
 /// Returns the results of a test's only run, which fails. Waiving its failure saves minimising it.
@@ -145,7 +150,12 @@ fn without_stated_clocks_only_a_violation_that_needs_perfect_ones_is_undecided()
 fn a_session_ends_when_its_client_leaves_a_node_that_is_down() {
     let options = "--time-limit 2s --rate 300 --jobs 1 --workload set --expect read-your-writes \
                    --schedule 'at 1400ms kill n1'";
-    Test::<Replica<REAL_TIME, 0>>::new().simulated().seeds(1..=1).options(options).run();
+    Test::<Replica<REAL_TIME, 0>>::new()
+        .simulated()
+        .options("--without-virtual-std")
+        .seeds(1..=1)
+        .options(options)
+        .run();
 }
 
 #[test]

@@ -160,7 +160,11 @@ const AFTER_RECOVERY: &str = "connected after the final reads";
 const CLAIM: &str = "claims to survive the loss of any minority";
 
 fn campaign<E: Embedded>(seconds: u64) -> Test<E> {
-    let test = Test::new().simulated().seeds(1..=1).time_limit(Duration::from_secs(seconds));
+    let test = Test::new()
+        .simulated()
+        .options("--without-virtual-std")
+        .seeds(1..=1)
+        .time_limit(Duration::from_secs(seconds));
     test.options("--jobs 1 --rate 30")
 }
 

@@ -27,6 +27,7 @@ mod runtime;
 mod rust_admin;
 mod rust_test_output;
 mod rust_tests;
+mod rust_threads;
 mod rust_virtual_time;
 mod saved_inputs;
 mod setup_errors;

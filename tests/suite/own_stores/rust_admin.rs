@@ -195,13 +195,19 @@ fn every_action_reaches_its_node_in_real_time() {
 #[test]
 #[ignore = "slow tier"]
 fn a_late_call_cannot_undo_a_later_change() {
-    with_steps::<Baton<ADDS_SLOWLY>>(9, &["add", "wait 100ms", "retire n4"]).simulated().run();
+    with_steps::<Baton<ADDS_SLOWLY>>(9, &["add", "wait 100ms", "retire n4"])
+        .simulated()
+        .options("--without-virtual-std")
+        .run();
     let added = events(ADDS_SLOWLY);
     assert!(added.contains(&"n1: remove n4".into()), "{added:?}");
     assert!(!added.contains(&"n1: add n4".into()), "{added:?}");
 
     // The removal is abandoned, so the node is added again.
-    with_steps::<Baton<REMOVES_SLOWLY>>(12, &["add", WAIT, "remove n4"]).simulated().run();
+    with_steps::<Baton<REMOVES_SLOWLY>>(12, &["add", WAIT, "remove n4"])
+        .simulated()
+        .options("--without-virtual-std")
+        .run();
     let mut removed = events(REMOVES_SLOWLY);
     removed.retain(|event| event.ends_with(" n4") && !event.contains("transfer"));
     assert_eq!(removed, ["n1: add n4"; 2]);
@@ -211,7 +217,10 @@ fn a_late_call_cannot_undo_a_later_change() {
 #[ignore = "slow tier"]
 fn a_removal_in_doubt_counts_against_the_three_members() {
     let steps = ["add", WAIT, "remove n4", WAIT, "remove n3", WAIT];
-    with_steps::<Baton<LOSES_RESULTS>>(15, &steps).simulated().run();
+    with_steps::<Baton<LOSES_RESULTS>>(15, &steps)
+        .simulated()
+        .options("--without-virtual-std")
+        .run();
     let events = events(LOSES_RESULTS);
     assert!(events.contains(&"n1: remove n4".into()), "{events:?}");
     assert!(!events.contains(&"n1: remove n3".into()), "{events:?}");
@@ -220,7 +229,10 @@ fn a_removal_in_doubt_counts_against_the_three_members() {
 #[test]
 #[ignore = "slow tier"]
 fn clients_reach_a_leader_whose_add_never_succeeded() {
-    with_steps::<Baton<JOINS_UNNOTICED>>(3, &["kill n3", "restart", "add"]).simulated().run();
+    with_steps::<Baton<JOINS_UNNOTICED>>(3, &["kill n3", "restart", "add"])
+        .simulated()
+        .options("--without-virtual-std")
+        .run();
 }
 
 #[test]
@@ -229,10 +241,15 @@ fn an_error_of_an_action_is_no_violation_but_a_panic_is() {
     let steps = ["kill n3", "restart", "add", "transfer to n2", "admin compact on n1"];
     let dir = TestDir::new();
     let out = format!("--keep-valid --out '{}'", dir.path().display());
-    with_steps::<Baton<REFUSES_CHANGES>>(3, &steps).simulated().options(&out).run();
+    with_steps::<Baton<REFUSES_CHANGES>>(3, &steps)
+        .simulated()
+        .options("--without-virtual-std")
+        .options(&out)
+        .run();
     let page = files_named("index.html", dir.path()).concat();
     assert!(page.contains("the final reads omit n4"), "{page}");
-    let test = with_steps::<Baton<PANICS_AT_ADD>>(3, &steps).simulated();
+    let test =
+        with_steps::<Baton<PANICS_AT_ADD>>(3, &steps).simulated().options("--without-virtual-std");
     assert_fails(test, "VIOLATION", &["two changes at once"]);
 }
 
@@ -246,8 +263,10 @@ fn every_pair_of_an_action_and_a_fault_gives_the_true_verdict() {
         let fault = format!("{fault} for 500ms");
         let steps = ["add", WAIT, &fault, action, WAIT, "wait 300ms", "transfer to n3"];
         println!("{steps:?}");
-        with_steps::<Baton<CORRECT>>(2, &steps).simulated().run();
-        let forgetful = with_steps::<Baton<FORGETS_AT_TRANSFER>>(2, &steps).simulated();
+        with_steps::<Baton<CORRECT>>(2, &steps).simulated().options("--without-virtual-std").run();
+        let forgetful = with_steps::<Baton<FORGETS_AT_TRANSFER>>(2, &steps)
+            .simulated()
+            .options("--without-virtual-std");
         assert_fails(forgetful, "VIOLATION", &[]);
     }
 }
@@ -263,7 +282,9 @@ fn a_majority_must_serve_after_a_transfer_to_a_node_that_is_away() {
         "wait for majority within 20s",
         "heal",
     ];
-    let test = with_steps::<Baton<WAITS_FOR_SUCCESSOR>>(15, &steps).simulated();
+    let test = with_steps::<Baton<WAITS_FOR_SUCCESSOR>>(15, &steps)
+        .simulated()
+        .options("--without-virtual-std");
     assert_fails(test, "VIOLATION", &["n1 and n2 accepted no write", "with n3 cut off"]);
 }
 
@@ -302,7 +323,10 @@ impl<const ACTIONS: usize> Embedded for Primary<ACTIONS> {
 #[test]
 #[ignore = "slow tier"]
 fn the_default_walk_finds_a_faulty_action_and_minimises_to_it() {
-    let test = Test::<Primary<0>>::new().simulated().time_limit(Duration::from_secs(8));
+    let test = Test::<Primary<0>>::new()
+        .simulated()
+        .options("--without-virtual-std")
+        .time_limit(Duration::from_secs(8));
     let dir = TestDir::new();
     let options = "--rate 50 --jobs 1";
     let message = failure_in(test.seeds(1..=30).options(options), dir.path());
@@ -377,10 +401,17 @@ impl<const IS_SAFE: bool, const REMEMBERS: bool> Embedded for Counter<IS_SAFE, R
 #[test]
 fn a_retry_has_the_same_session_and_number_and_must_apply_once() {
     let steps = ["kill n2", "wait 500ms", "restart"];
-    with_steps::<Counter<false, false>>(3, &steps).simulated().run();
-    with_steps::<Counter<true, true>>(3, &steps).simulated().run();
+    with_steps::<Counter<false, false>>(3, &steps)
+        .simulated()
+        .options("--without-virtual-std")
+        .run();
+    with_steps::<Counter<true, true>>(3, &steps).simulated().options("--without-virtual-std").run();
     assert!(REPETITIONS.load(Relaxed) > 0);
-    assert_fails(with_steps::<Counter<true, false>>(3, &steps).simulated(), "VIOLATION", &[]);
+    assert_fails(
+        with_steps::<Counter<true, false>>(3, &steps).simulated().options("--without-virtual-std"),
+        "VIOLATION",
+        &[],
+    );
 }
 
 /// A store whose backups get the writes of n1 late. A session's token is the latest version it has seen.
@@ -426,7 +457,9 @@ impl<const USES_TOKENS: bool> Embedded for Lagging<USES_TOKENS> {
 #[ignore = "slow tier"]
 fn a_token_travels_with_its_session() {
     fn roaming<const USES_TOKENS: bool>() -> Test<Lagging<USES_TOKENS>> {
-        let test = with_steps(4, &["slow n1 -> n2, n3 by 300ms"]).simulated();
+        let test = with_steps(4, &["slow n1 -> n2, n3 by 300ms"])
+            .simulated()
+            .options("--without-virtual-std");
         test.expect("read-your-writes,monotonic-reads".parse().unwrap())
             .clocks(Clocks::PERFECT)
             .options("--roam --rate 200")

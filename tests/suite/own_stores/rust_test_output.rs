@@ -131,7 +131,7 @@ mod subjects {
         }
         let _scoped = (subscriber == "scoped").then(|| tracing::subscriber::set_default(own()));
         tracing::info!("the test's own event");
-        short_test::<LOGS>().simulated().run();
+        short_test::<LOGS>().simulated().options("--without-virtual-std").run();
     }
 
     #[test]
@@ -141,23 +141,23 @@ mod subjects {
 
     #[test]
     fn panics() {
-        short_test::<PANICS>().simulated().run();
+        short_test::<PANICS>().simulated().options("--without-virtual-std").run();
     }
 
     #[test]
     fn floods() {
-        short_test::<FLOODS>().simulated().run();
+        short_test::<FLOODS>().simulated().options("--without-virtual-std").run();
     }
 
     #[test]
     fn counts() {
-        short_test::<COUNTS>().simulated().seeds(1..=3).run();
+        short_test::<COUNTS>().simulated().options("--without-virtual-std").seeds(1..=3).run();
         eprintln!("formatted {} events", FORMATTED.load(Ordering::Relaxed));
     }
 
     #[test]
     fn keeps_its_leader() {
-        short_test::<KEEPS_ITS_LEADER>().simulated().run();
+        short_test::<KEEPS_ITS_LEADER>().simulated().options("--without-virtual-std").run();
     }
 }
 
@@ -350,7 +350,11 @@ fn a_seed_that_passes_formats_no_routine_events() {
 fn more_clients_than_a_task_has_budget_for_can_start() {
     let dir = TestDir::new();
     let options = format!("--concurrency 300 --out '{}'", dir.path().display());
-    short_test::<KEEPS_ITS_LEADER>().simulated().options(&options).run();
+    short_test::<KEEPS_ITS_LEADER>()
+        .simulated()
+        .options("--without-virtual-std")
+        .options(&options)
+        .run();
 }
 
 #[test]

@@ -215,7 +215,7 @@ const SHORT: &str = "--time-limit 5s --rate 50 --jobs 1";
 const KILLS: &str = "--time-limit 2s --schedule 'at 1s kill everyone for 100ms'";
 
 fn simulated<const FLAW: u8>() -> Test<Register<FLAW>> {
-    Test::new().simulated().options(SHORT).seeds(1..=1)
+    Test::new().simulated().options("--without-virtual-std").options(SHORT).seeds(1..=1)
 }
 
 /// Runs `test` with its files in `out`, and returns the message of its panic.
@@ -320,7 +320,11 @@ fn every_pair_of_options_gives_the_true_verdict_in_real_and_virtual_time() {
         Test::<Register<CORRECT>>::new().options(&options).run();
         let stale = || Test::<Register<READS_LOCALLY>>::new().options(&options);
         assert_fails(stale(), "VIOLATION", &["read"]);
-        assert_fails(stale().simulated(), "VIOLATION", &["read", "is deterministic"]);
+        assert_fails(
+            stale().simulated().options("--without-virtual-std"),
+            "VIOLATION",
+            &["read", "is deterministic"],
+        );
     }
 }
 

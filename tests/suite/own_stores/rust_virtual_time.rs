@@ -145,7 +145,11 @@ const KILLS: &str = "--schedule 'every 100ms until 1900ms kill n1 for 10ms'";
 const ONE_KILL: &str = "--rate 50 --schedule 'at 500ms kill n1 for 10ms'";
 
 fn simulated<const KIND: u8>(options: &str) -> Test<Primary<KIND>> {
-    let test = Test::new().simulated().seeds(1..=1).time_limit(Duration::from_secs(2));
+    let test = Test::new()
+        .simulated()
+        .options("--without-virtual-std")
+        .seeds(1..=1)
+        .time_limit(Duration::from_secs(2));
     test.options("--jobs 1").options(options)
 }
 

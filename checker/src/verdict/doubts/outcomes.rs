@@ -10,7 +10,7 @@ use super::null_fields::missing_field;
 use super::unread_fields::varying;
 use super::{Checked, Doubt, OtherReading, shows_any, with_indeterminate};
 use crate::history::formats::mapping::RecordField;
-use crate::history::formats::unused_fields::may_be_truncated;
+use crate::history::formats::unused_fields::{UnusedField, may_be_truncated};
 use crate::history::operation::{History, OpId, Operation, Outcome};
 use crate::history::records::flat_record::Datum;
 use crate::history::records::outcome_words::Status as Word;
@@ -178,7 +178,9 @@ impl Results<'_> {
         };
         let lines: FxHashSet<u32> =
             reads().filter_map(|read| Some(read.return_place()?.line)).collect();
-        let field = varying(history).find(|field| {
+        let is_of_reads = |field: &&UnusedField| field.values().all(|(it, _)| lines.contains(&it));
+        let of_reads = history.unused.fields().iter().filter(is_of_reads);
+        let field = varying(history).chain(of_reads).find(|field| {
             field.values().any(|(line, text)| lines.contains(&line) && may_be_result(text))
         })?;
         let mut rule = Rule::new(

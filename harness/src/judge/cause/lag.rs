@@ -38,8 +38,7 @@ impl<'a> Lag<'a> {
         for (key, reads) in last_final_reads(history)? {
             let Some(updates) = updates.get(&key) else { continue };
             for (node, (read, result)) in &reads {
-                let others = reads.values().map(|(_, other)| other);
-                let Some(missed) = first_missed(updates, result, others) else { continue };
+                let Some(missed) = first_missed(updates, result, &reads) else { continue };
                 let lag = Lag { node, first_missed: missed, read: *read, keys: 0 };
                 let known = lags.entry(node).or_insert(lag);
                 known.keys += 1;
@@ -69,14 +68,14 @@ fn last_final_reads(history: &History) -> Option<FxHashMap<Option<Value>, FinalR
     Some(reads)
 }
 
-/// Returns the first acknowledged update that `result` lacks, if one of the `others` has it or a later
+/// Returns the first acknowledged update that `result` lacks, if one of the `reads` has it or a later
 /// one.
-fn first_missed<'a, 'v>(
+fn first_missed<'a>(
     updates: &Updates<'a>,
     result: &Value,
-    others: impl Iterator<Item = &'v Value> + Clone,
+    reads: &FinalReads<'_>,
 ) -> Option<Operation<'a>> {
-    let is_elsewhere = |write: &Write| others.clone().any(|other| write.is_in(other));
+    let is_elsewhere = |write: &Write| reads.values().any(|(_, other)| write.is_in(other));
     let own = updates.iter().rposition(|(_, write)| !write.is_element && write.is_in(result));
     let later = &updates[own.map_or(0, |position| position + 1)..];
     let is_replaced = later.iter().any(|(_, write)| !write.is_element && is_elsewhere(write));
