@@ -14,7 +14,7 @@ use clap::Parser;
 use rashomon_checker::internal::history::read::{ReadOptions, load_file};
 use rashomon_checker::verdict::Guarantees;
 use rashomon_harness::internal::judge::check::judge;
-use rashomon_harness::internal::live_run::live::run_to_end;
+use rashomon_harness::internal::run::live::run_to_end;
 use rashomon_harness::operation::{Answer, Operation, Outcome};
 use rashomon_harness::plan::Plan;
 use rashomon_harness::run::run_dir::RunDir;

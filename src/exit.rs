@@ -11,7 +11,7 @@
 //! | 130, 143 | stopped by Ctrl-C (130) or SIGTERM (143) |
 
 use rashomon_checker::VerdictKind;
-use rashomon_harness::internal::search::triage::record::Ending;
+use rashomon_search::triage::record::Ending;
 
 /// The outcome of a command, which determines its exit code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,9 +5,9 @@
 use clap::{Arg, ArgAction};
 use rashomon_checker::internal::history::event::Event;
 use rashomon_harness::internal::plan::file::PlanFile;
-use rashomon_harness::internal::search::campaign::summary::Summary;
-use rashomon_harness::internal::search::comparison::Comparison;
 use rashomon_harness::results::Results;
+use rashomon_search::campaign::summary::Summary;
+use rashomon_search::comparison::Comparison;
 use rashomon_simulator::Scenario;
 use rashomon_systems::internal::store_file::format::schema::store_file_schema;
 use schemars::generate::SchemaSettings;

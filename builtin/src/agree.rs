@@ -3,8 +3,8 @@
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use rashomon_harness::internal::run::orders::Member;
-use rashomon_harness::internal::system::obstacle::Obstacle;
+use rashomon_harness::internal::results::obstacle::Obstacle;
+use rashomon_harness::internal::system::membership::Member;
 use rashomon_harness::system::Unsettled;
 use rashomon_nemesis::Node;
 use rashomon_stores::replica::{NodeId, Role, Status};

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use rashomon_harness::internal::run::recovery::PROGRESS_TIMEOUT;
+use rashomon_harness::internal::system::properties::PROGRESS_TIMEOUT;
 use rashomon_nemesis::internal::language::duration::parse_duration;
 use rashomon_stores::internal::catalogue::{Store, UnknownName};
 use rashomon_stores::internal::node::config::{QuorumSizes, Snapshots, Timing};

@@ -5,7 +5,7 @@
 //!
 //! use rashomon_checker::VerdictKind;
 //! use rashomon_harness::plan::Plan;
-//! use rashomon_harness::run::{Runner, run_dir::RunDir};
+//! use rashomon_harness::internal::coordinator::{Runner, run_dir::RunDir};
 //! use rashomon_harness::system::System;
 //!
 //! /// Tests three nodes of `system` for ten seconds, with the seed 1.
@@ -27,24 +27,26 @@
 //! | [`embedded`] | stores that are Rust libraries |
 //! | [`judge`], [`results`] | the checked history, and the results |
 
-mod client;
+// From the bottom up: a module imports only those above it.
+mod client; // Connections to a store's nodes.
+mod coordinator; // The decisions of a run, as a state machine.
+mod directory; // The directory of a run.
 pub mod embedded;
-pub mod judge;
-#[cfg(test)]
-mod layers;
-mod live_run;
-mod logs;
-mod migrate;
-pub mod operation;
-pub mod plan;
-pub mod results;
-mod retry;
-pub mod run;
-mod run_files;
-mod search;
-pub mod system;
-mod text;
-mod workload;
+mod events; // The faults and leaders in a history.
+pub mod judge; // Turns a history into results.
+mod logs; // The severity and the templates of log lines.
+mod migrate; // Converts stored files to the current format.
+mod notes; // What a run records that cannot change its verdict.
+pub mod operation; // Operations and their outcomes.
+pub mod plan; // Every choice of one run.
+mod planning; // Turns a request into a plan.
+pub mod results; // What a run has found.
+mod retry; // Whether and where an operation is sent again.
+pub mod run; // Drives the coordinator against a real system.
+mod run_files; // A run's inputs, logs and secrets.
+pub mod system; // The traits of a system under test.
+mod text; // Figures, and the files that users write.
+mod workload; // Generators of operations, and the user's commands. // Stores that are Rust libraries.
 
 #[doc(hidden)]
 #[rustfmt::skip]

@@ -36,7 +36,7 @@ use std::io;
 
 use rashomon_checker::internal::common::text::one_line;
 use rashomon_checker::internal::verdict::counterexample::OperationLine;
-use rashomon_harness::internal::run::final_readers::FINAL_READERS;
+use rashomon_harness::internal::events::final_readers::FINAL_READERS;
 use rashomon_harness::internal::run_files::version::Versioned;
 use rashomon_harness::internal::text::text_file;
 use rashomon_harness::judge::Judged;

@@ -7,17 +7,14 @@ use clap::Args;
 use rashomon_campaign::internal::options::repeatable;
 use rashomon_campaign::internal::runner::Failure;
 use rashomon_checker::internal::common::text::quote;
-use rashomon_harness::internal::plan::capabilities::Capabilities;
-use rashomon_harness::internal::plan::request::{
-    self, Nemesis, check_schedule, checked_timeout_ms, random_seed,
+use rashomon_harness::internal::directory::store_name::as_given;
+use rashomon_harness::internal::notes::note::Note;
+use rashomon_harness::internal::planning::capabilities::Capabilities;
+use rashomon_harness::internal::planning::request;
+use rashomon_harness::internal::planning::request::{
+    Nemesis, check_schedule, checked_timeout_ms, random_seed,
 };
-use rashomon_harness::internal::plan::store_name::as_given;
-use rashomon_harness::internal::results::note::Note;
 use rashomon_harness::internal::run_files::version::Versioned;
-use rashomon_harness::internal::search::comparison::Comparison;
-use rashomon_harness::internal::search::comparison::measured_run::MeasuredRun;
-use rashomon_harness::internal::search::comparison::plan::{Mode, SharedPlan};
-use rashomon_harness::internal::search::comparison::summary::{Candidate, StoreSummary};
 use rashomon_harness::internal::text::text_file;
 use rashomon_harness::plan::{Plan, WorkloadName};
 use rashomon_harness::run::Runner;
@@ -26,6 +23,10 @@ use rashomon_nemesis::{FaultKind, FaultKinds, FaultPlan, Schedule};
 use rashomon_report::internal::comparison::format_comparison;
 use rashomon_report::internal::document::look::Detail;
 use rashomon_report::internal::html::comparison::render;
+use rashomon_search::comparison::Comparison;
+use rashomon_search::comparison::measured_run::MeasuredRun;
+use rashomon_search::comparison::plan::{Mode, SharedPlan};
+use rashomon_search::comparison::summary::{Candidate, StoreSummary};
 use rashomon_simulator::internal::scenario::tuning::Tuning;
 
 use super::run_options::RunOptions;

@@ -48,11 +48,11 @@ use rashomon_campaign::internal::output::OutputKind;
 use rashomon_checker::internal::common::text::one_line;
 use rashomon_harness::internal::run_files::redaction::{redact_json, redact_output};
 use rashomon_harness::internal::run_files::version::{self, Versioned};
-use rashomon_harness::internal::search::campaign::plan::{Shard, ShardError};
 use rashomon_nemesis::internal::os::shortage::{WANTED_OPEN_FILES, raise_open_file_limit};
 use rashomon_report::internal::document::look::{Detail, Look};
 use rashomon_report::internal::document::styled::Styled;
 use rashomon_report::internal::terminal::run_summary::printable;
+use rashomon_search::campaign::plan::{Shard, ShardError};
 use serde::Serialize;
 
 use crate::exit::Exit;

@@ -376,9 +376,9 @@ fn estimate_operations(history: &Path) -> io::Result<usize> {
 mod tests {
     use flate2::Compression;
     use flate2::write::GzEncoder;
-    use rashomon_harness::internal::search::campaign::log::Log;
-    use rashomon_harness::internal::search::campaign::plan::{Plan, Shard};
-    use rashomon_harness::internal::search::comparison::plan::Mode;
+    use rashomon_search::campaign::log::Log;
+    use rashomon_search::campaign::plan::{Plan, Shard};
+    use rashomon_search::comparison::plan::Mode;
     use rashomon_simulator::internal::output::recorded::RecordOptions;
     use rashomon_simulator::internal::system::Stores;
     use rashomon_simulator::internal::verdict::check::run_seed;

@@ -7,14 +7,14 @@ use rashomon_campaign::internal::runner::Failure;
 use rashomon_campaign::internal::runner::page::render_page;
 use rashomon_campaign::internal::runner::reported::applied_issues;
 use rashomon_campaign::internal::runner::stored::Stored;
-use rashomon_harness::internal::search::campaign::log::Loaded;
-use rashomon_harness::internal::search::campaign::summary::Summary;
-use rashomon_harness::internal::search::triage::record::Ending;
 use rashomon_report::internal::campaign::short;
 use rashomon_report::internal::home::Campaign;
 use rashomon_report::internal::html::comparison;
 use rashomon_report::internal::summary::SummaryView;
 use rashomon_report::internal::summary::page::Stage;
+use rashomon_search::campaign::log::Loaded;
+use rashomon_search::campaign::summary::Summary;
+use rashomon_search::triage::record::Ending;
 
 use crate::compare;
 use crate::compare::stored::StoredComparison;

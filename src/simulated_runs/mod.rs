@@ -10,13 +10,13 @@ use rashomon_campaign::internal::runner::simulated::{MinimisingTask, SimulatedJo
 use rashomon_campaign::internal::runner::{Failure, Observer};
 use rashomon_checker::internal::common::text::quote;
 use rashomon_harness::internal::judge::signature::Signature;
-use rashomon_harness::internal::search::campaign::minimised::MinimisedRun;
-use rashomon_harness::internal::search::triage::evidence::Line;
-use rashomon_harness::internal::search::triage::record::{Cell, Ending, Record};
 use rashomon_harness::judge::Judged;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_report::save;
+use rashomon_search::campaign::minimised::MinimisedRun;
+use rashomon_search::triage::evidence::Line;
+use rashomon_search::triage::record::{Cell, Ending, Record};
 use rashomon_simulator::Settings;
 use rashomon_simulator::internal::output::recorded::RecordOptions;
 use rashomon_simulator::internal::scenario::environment::kinds::simulated_kinds_of;

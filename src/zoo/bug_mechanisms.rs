@@ -5,7 +5,7 @@
 //! here lists the planted bugs that break each of them. It is used only for this measurement:
 //! reports never know which bug was planted.
 
-use rashomon_harness::internal::judge::cause::Cause;
+use rashomon_harness::internal::results::cause::Cause;
 
 /// Lines of the form `MECHANISM: BUG BUG …`, which list the planted bugs that break each protocol
 /// mechanism. A bug may appear under two mechanisms.

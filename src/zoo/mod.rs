@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 use rashomon_builtin::profile;
 use rashomon_checker::VerdictKind;
 use rashomon_checker::internal::verdict::guarantees::{Row, Status};
-use rashomon_harness::internal::judge::cause::Cause;
+use rashomon_harness::internal::results::cause::Cause;
 use rashomon_nemesis::internal::language::syntax::ParseError;
 use rashomon_simulator::internal::output::recorded::RecordOptions;
 use rashomon_simulator::internal::scenario::choices::{ANY, Choices};

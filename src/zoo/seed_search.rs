@@ -4,7 +4,7 @@ use std::ops::ControlFlow::{Break, Continue};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
-use rashomon_harness::internal::search::pool;
+use rashomon_search::pool;
 
 /// Limits for one search.
 #[derive(Clone, Copy, Debug)]

@@ -20,7 +20,7 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
 use rashomon_checker::internal::common::sort;
-use rashomon_harness::internal::run_files::run_dir::TRACES as DIRECTORY;
+use rashomon_harness::internal::directory::run_dir::TRACES as DIRECTORY;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_stores::internal::observe::trace::{Event, ParseTraceError, read};
 use rashomon_stores::replica::NodeId;

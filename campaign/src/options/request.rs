@@ -4,11 +4,12 @@ use std::ops::RangeInclusive;
 
 use rashomon_checker::consistency::Clocks;
 use rashomon_checker::verdict::Guarantees;
-use rashomon_harness::internal::plan::request::{self, Nemesis, Request};
-use rashomon_harness::internal::search::triage::record::Cell;
+use rashomon_harness::internal::planning::request;
+use rashomon_harness::internal::planning::request::{Nemesis, Request};
 use rashomon_harness::internal::workload;
 use rashomon_harness::plan::WorkloadName;
 use rashomon_harness::system::System;
+use rashomon_search::triage::record::Cell;
 
 use super::PlanOptions;
 use crate::runner::Failure;

@@ -1,7 +1,7 @@
 //! The option `--schedule`.
 
 use rashomon_harness::internal::migrate::verbs;
-use rashomon_harness::internal::plan::roles::{expand_roles, names_roles};
+use rashomon_harness::internal::planning::roles::{expand_roles, names_roles};
 use rashomon_harness::internal::text::text_file;
 use rashomon_harness::system::{System, Unsuitable};
 use rashomon_nemesis::Schedule;

@@ -6,19 +6,21 @@ use std::num::NonZeroU16;
 use std::ops::RangeInclusive;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use rashomon_harness::internal::search::campaign::earlier_runs::EarlierRuns;
-use rashomon_harness::internal::search::campaign::log::{Loaded, Log};
-use rashomon_harness::internal::search::campaign::plan::{Plan, Shard};
-use rashomon_harness::internal::search::campaign::summary::Summary;
-use rashomon_harness::internal::search::campaign::triaged::Triaged;
-use rashomon_harness::internal::search::comparison::plan::Mode;
-use rashomon_harness::internal::search::hunt::state::Reproduction;
-use rashomon_harness::internal::search::triage::known::KnownIssues;
-use rashomon_harness::internal::search::triage::record::Ending;
+use rashomon_harness::internal::run::virtual_time::VirtualTime;
 use rashomon_report::internal::campaign as report;
 use rashomon_report::internal::summary::page::Stage;
+use rashomon_search::campaign::earlier_runs::EarlierRuns;
+use rashomon_search::campaign::log::{Loaded, Log};
+use rashomon_search::campaign::plan::{Plan, Shard};
+use rashomon_search::campaign::summary::Summary;
+use rashomon_search::campaign::triaged::Triaged;
+use rashomon_search::comparison::plan::Mode;
+use rashomon_search::hunt::state::Reproduction;
+use rashomon_search::triage::known::KnownIssues;
+use rashomon_search::triage::record::Ending;
 
 use super::directory::open_log;
 use super::executor::{CampaignExecutor, ShardRuns};
@@ -47,6 +49,8 @@ pub struct CampaignSettings {
     pub known: KnownIssues,
     /// The commands of minimised schedules, if the store has virtual time.
     pub short_command: Option<Box<ShortCommand>>,
+    /// Executes the runs, if the store has virtual time.
+    pub virtual_time: Option<Arc<dyn VirtualTime>>,
 }
 
 impl CampaignSettings {
@@ -82,6 +86,7 @@ impl CampaignSettings {
             time_budget: None,
             known: KnownIssues::default(),
             short_command: None,
+            virtual_time: None,
         };
         Ok((settings, notes))
     }
@@ -136,7 +141,9 @@ impl<'a> Campaign<'a> {
         limits.deadline = settings.time_budget.map(|budget| Instant::now() + budget);
         let earlier = Loaded::lines(directory)?;
         let observer = environment.observer;
-        let executor = CampaignExecutor::new(directory, jobs, limits, known.clone(), environment);
+        let mut executor =
+            CampaignExecutor::new(directory, jobs, limits, known.clone(), environment);
+        executor.virtual_time.clone_from(&self.settings.virtual_time);
         let page = RunningPage { directory, plan, shard, known };
         let ShardRuns { lines, written } =
             page.rewrite_during(|| executor.run_shard(plan, shard, log, earlier));

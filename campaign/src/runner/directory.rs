@@ -5,14 +5,14 @@ use std::fs;
 use std::path::Path;
 use std::time::SystemTime;
 
-use rashomon_harness::internal::run_files::run_dir::utc;
-use rashomon_harness::internal::search::campaign::basis::Basis;
-use rashomon_harness::internal::search::campaign::earlier_runs::EarlierRuns;
-use rashomon_harness::internal::search::campaign::log::Log;
-use rashomon_harness::internal::search::campaign::minimised::MinimisedRun;
-use rashomon_harness::internal::search::campaign::plan::{Plan, Shard};
-use rashomon_harness::internal::search::triage::record::{Ending, Record};
+use rashomon_harness::internal::directory::run_dir::utc;
 use rashomon_report::internal::campaign::report_directory;
+use rashomon_search::campaign::basis::Basis;
+use rashomon_search::campaign::earlier_runs::EarlierRuns;
+use rashomon_search::campaign::log::Log;
+use rashomon_search::campaign::minimised::MinimisedRun;
+use rashomon_search::campaign::plan::{Plan, Shard};
+use rashomon_search::triage::record::{Ending, Record};
 
 use super::{Failure, minimised};
 use crate::output::create_directory_inside;

@@ -4,21 +4,23 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use rashomon_harness::internal::live_run::late_writes::ObservedDelays;
-use rashomon_harness::internal::search::campaign::log::{Log, LogError};
-use rashomon_harness::internal::search::campaign::plan::{Plan, Shard, Slot};
-use rashomon_harness::internal::search::campaign::triaged::lines_of_shard;
-use rashomon_harness::internal::search::hunt::is_hunt;
-use rashomon_harness::internal::search::hunt::state::Entry;
-use rashomon_harness::internal::search::pool;
-use rashomon_harness::internal::search::triage::evidence::Line;
-use rashomon_harness::internal::search::triage::known::KnownIssues;
-use rashomon_harness::internal::search::triage::node_logs::Ordinary;
-use rashomon_harness::internal::search::triage::record::{Cell, Ending, Record};
+use rashomon_harness::internal::run::late_writes::ObservedDelays;
+use rashomon_harness::internal::run::virtual_time::VirtualTime;
+use rashomon_search::campaign::log::{Log, LogError};
+use rashomon_search::campaign::plan::{Plan, Shard, Slot};
+use rashomon_search::campaign::triaged::lines_of_shard;
+use rashomon_search::hunt::is_hunt;
+use rashomon_search::hunt::state::Entry;
+use rashomon_search::pool;
+use rashomon_search::triage::evidence::Line;
+use rashomon_search::triage::known::KnownIssues;
+use rashomon_search::triage::node_logs::Ordinary;
+use rashomon_search::triage::record::{Cell, Ending, Record};
 
 use super::Environment;
 use super::jobs::{Job, JobKind, build_live_run_plan};
@@ -41,6 +43,8 @@ pub struct CampaignExecutor<'a> {
     /// The number of runs that could not be executed.
     errors: AtomicU32,
     pub(super) delays: ObservedDelays,
+    /// Executes the runs, if the store has virtual time.
+    pub(super) virtual_time: Option<Arc<dyn VirtualTime>>,
     /// Whether a run in virtual time has waited in real time, to see if its nodes use threads.
     pub(super) has_looked_for_threads: AtomicBool,
     /// What the repetitions of each violation in virtual time showed, by the name of its run.
@@ -73,6 +77,7 @@ impl<'a> CampaignExecutor<'a> {
         environment: Environment<'a>,
     ) -> Self {
         CampaignExecutor {
+            virtual_time: None,
             directory,
             jobs,
             limits,
@@ -212,14 +217,14 @@ fn seconds(time: Duration) -> f64 {
 
 #[cfg(test)]
 mod tests {
-    use rashomon_harness::internal::plan::request::Request;
-    use rashomon_harness::internal::search::campaign::log::{Loaded, Log};
-    use rashomon_harness::internal::search::campaign::plan::{Part, Plan, Shard};
-    use rashomon_harness::internal::search::comparison::plan::Mode;
-    use rashomon_harness::internal::search::triage::evidence::Line;
-    use rashomon_harness::internal::search::triage::known::KnownIssues;
-    use rashomon_harness::internal::search::triage::record::{Cell, Ending, Record};
+    use rashomon_harness::internal::planning::request::Request;
     use rashomon_harness::results::Results;
+    use rashomon_search::campaign::log::{Loaded, Log};
+    use rashomon_search::campaign::plan::{Part, Plan, Shard};
+    use rashomon_search::comparison::plan::Mode;
+    use rashomon_search::triage::evidence::Line;
+    use rashomon_search::triage::known::KnownIssues;
+    use rashomon_search::triage::record::{Cell, Ending, Record};
     use rashomon_systems::internal::registry;
     use tokio::sync::watch;
 

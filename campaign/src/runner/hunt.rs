@@ -3,14 +3,14 @@
 use std::path::Path;
 use std::time::Duration;
 
-use rashomon_harness::internal::search::hunt::scheduler::executor::{EarlyEnd, Executor, Progress};
-use rashomon_harness::internal::search::triage::node_logs::Ordinary;
-use rashomon_harness::internal::search::triage::record::{Cell, Record};
 use rashomon_harness::judge::Judged;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::System;
+use rashomon_search::hunt::scheduler::executor::{EarlyEnd, Executor, Progress};
+use rashomon_search::triage::node_logs::Ordinary;
+use rashomon_search::triage::record::{Cell, Record};
 
 use super::executor::CampaignExecutor;
 use super::live::Purpose;

@@ -3,8 +3,8 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use rashomon_harness::internal::search::comparison::plan::Mode;
 use rashomon_nemesis::internal::os::shortage::{WANTED_OPEN_FILES, raise_open_file_limit};
+use rashomon_search::comparison::plan::Mode;
 
 /// The default work for minimising a violation in virtual time.
 const MINIMISING_TIME: Duration = Duration::from_secs(120);

@@ -3,10 +3,7 @@
 use std::time::Duration;
 
 use rashomon_checker::VerdictKind;
-use rashomon_harness::internal::live_run::live::with_causes;
-use rashomon_harness::internal::search::hunt::scheduler::executor::EarlyEnd;
-use rashomon_harness::internal::search::triage::evidence::{Evidence, Line};
-use rashomon_harness::internal::search::triage::record::{Cell, Ending, Record};
+use rashomon_harness::internal::run::live::with_causes;
 use rashomon_harness::judge::Judged;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::results::Results;
@@ -14,6 +11,9 @@ use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::run::{Finished, Runner, RunnerError};
 use rashomon_harness::system::System;
 use rashomon_report::save;
+use rashomon_search::hunt::scheduler::executor::EarlyEnd;
+use rashomon_search::triage::evidence::{Evidence, Line};
+use rashomon_search::triage::record::{Cell, Ending, Record};
 use tokio::sync::watch;
 
 use super::Failure;
@@ -77,7 +77,7 @@ impl CampaignExecutor<'_> {
     ) -> Option<Record> {
         let mut tries = 1;
         loop {
-            let directory = RunDir::create_for(plan, self.directory);
+            let directory = plan.create_directory(self.directory);
             let ended = match &directory {
                 Ok(directory) => self.run_live_once(system, plan, purpose, directory),
                 Err(error) => Err(FailedAttempt::infrastructure(error.to_string())),
@@ -139,7 +139,7 @@ impl CampaignExecutor<'_> {
         purpose: Purpose<'_>,
         directory: &RunDir,
     ) -> Result<Option<Judged>, FailedAttempt> {
-        let finished = match (purpose, self.virtual_runs(system, plan)) {
+        let finished = match (purpose, self.virtual_runs(plan)) {
             (Purpose::Seed, Some(runs)) => self.simulate_and_repeat(&runs, directory),
             (Purpose::Trial(_), Some(runs)) => runs.run(directory),
             (Purpose::Seed, None) => {

@@ -14,16 +14,16 @@ use std::path::{Path, PathBuf};
 
 use rashomon_checker::internal::common::text::quote;
 use rashomon_harness::internal::judge::signature::Signature;
-use rashomon_harness::internal::search::campaign::minimised::MinimisedRun;
-use rashomon_harness::internal::search::campaign::plan::Shard;
-use rashomon_harness::internal::search::campaign::summary::Summary;
-use rashomon_harness::internal::search::campaign::triaged::Identified;
-use rashomon_harness::internal::search::comparison::plan::Mode;
-use rashomon_harness::internal::search::pool;
-use rashomon_harness::internal::search::triage::evidence::{Evidence, Line};
-use rashomon_harness::internal::search::triage::record::{Cell, Record};
 use rashomon_harness::results::Results;
 use rashomon_report::internal::campaign::report_directory;
+use rashomon_search::campaign::minimised::MinimisedRun;
+use rashomon_search::campaign::plan::Shard;
+use rashomon_search::campaign::summary::Summary;
+use rashomon_search::campaign::triaged::Identified;
+use rashomon_search::comparison::plan::Mode;
+use rashomon_search::pool;
+use rashomon_search::triage::evidence::{Evidence, Line};
+use rashomon_search::triage::record::{Cell, Record};
 
 use super::Failure;
 use super::executor::CampaignExecutor;

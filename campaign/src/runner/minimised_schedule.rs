@@ -1,19 +1,19 @@
 //! Minimises the schedule of a violation in virtual time, and runs the result with full logs.
 
 use rashomon_harness::internal::judge::signature::Signature;
-use rashomon_harness::internal::live_run::live::with_causes;
-use rashomon_harness::internal::search::campaign::minimised::{Minimised, MinimisedRun};
-use rashomon_harness::internal::search::campaign::plan::Shard;
-use rashomon_harness::internal::search::campaign::summary::Summary;
-use rashomon_harness::internal::search::hunt::scheduler::minimiser;
-use rashomon_harness::internal::search::hunt::state::Reproduction;
-use rashomon_harness::internal::search::triage::evidence::Evidence;
+use rashomon_harness::internal::run::live::with_causes;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::results::Results;
 use rashomon_harness::run::Finished;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::System;
 use rashomon_report::save;
+use rashomon_search::campaign::minimised::{Minimised, MinimisedRun};
+use rashomon_search::campaign::plan::Shard;
+use rashomon_search::campaign::summary::Summary;
+use rashomon_search::hunt::scheduler::minimiser;
+use rashomon_search::hunt::state::Reproduction;
+use rashomon_search::triage::evidence::Evidence;
 
 use super::executor::CampaignExecutor;
 use super::jobs::JobKind;
@@ -100,7 +100,7 @@ impl CampaignExecutor<'_> {
         command: &str,
         directory: &RunDir,
     ) -> Option<(Results, &'s Signature)> {
-        let finished = self.virtual_runs(store, plan)?.run_with_full_logs(directory).ok();
+        let finished = self.virtual_runs(plan)?.run_with_full_logs(directory).ok();
         let shown = finished.and_then(|Finished { judged, .. }| {
             let evidence = Evidence::of_run(&judged.results, directory);
             Some((judged, symptoms.iter().find(|symptom| evidence.why_of(symptom).is_some())?))

@@ -37,9 +37,9 @@ pub mod simulated;
 pub mod stored;
 mod virtual_time;
 
-use rashomon_harness::internal::search::hunt::scheduler::executor::Progress;
-use rashomon_harness::internal::search::triage::record::{Cell, Record};
 use rashomon_harness::results::Results;
+use rashomon_search::hunt::scheduler::executor::Progress;
+use rashomon_search::triage::record::{Cell, Record};
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
 

@@ -8,16 +8,14 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use rashomon_harness::internal::search::campaign::entries_file::{
-    ENTRIES_FILE, update_entries_file,
-};
-use rashomon_harness::internal::search::campaign::log::Loaded;
-use rashomon_harness::internal::search::campaign::plan::{Plan, Shard};
-use rashomon_harness::internal::search::triage::known::KnownIssues;
 use rashomon_harness::internal::text::text_file;
 use rashomon_report::internal::summary::SummaryView;
 use rashomon_report::internal::summary::figures::Runs;
 use rashomon_report::internal::summary::page::Stage;
+use rashomon_search::campaign::entries_file::{ENTRIES_FILE, update_entries_file};
+use rashomon_search::campaign::log::Loaded;
+use rashomon_search::campaign::plan::{Plan, Shard};
+use rashomon_search::triage::known::KnownIssues;
 
 use super::Failure;
 use super::stored::Stored;

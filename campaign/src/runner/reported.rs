@@ -2,19 +2,20 @@
 
 use std::path::{Path, PathBuf};
 
-use rashomon_harness::internal::search::campaign::earlier_runs::EarlierRuns;
-use rashomon_harness::internal::search::campaign::log::Loaded;
-use rashomon_harness::internal::search::campaign::plan::Shard;
-use rashomon_harness::internal::search::campaign::summary::Summary;
-use rashomon_harness::internal::search::campaign::triaged::Triaged;
-use rashomon_harness::internal::search::hunt::summary::{self, SuspectedBug};
-use rashomon_harness::internal::search::triage::known::KnownIssues;
-use rashomon_harness::internal::search::triage::record::Ending;
 use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_report::internal::campaign;
 use rashomon_report::internal::summary::SummaryView;
 use rashomon_report::internal::terminal::proof::counterexample_for_summary;
+use rashomon_search::campaign::earlier_runs::EarlierRuns;
+use rashomon_search::campaign::log::Loaded;
+use rashomon_search::campaign::plan::Shard;
+use rashomon_search::campaign::summary::Summary;
+use rashomon_search::campaign::triaged::Triaged;
+use rashomon_search::hunt::summary;
+use rashomon_search::hunt::summary::SuspectedBug;
+use rashomon_search::triage::known::KnownIssues;
+use rashomon_search::triage::record::Ending;
 
 use super::Failure;
 use super::page::APPLIED_ISSUES_FILE;

@@ -5,14 +5,14 @@
 
 use std::path::Path;
 
-use rashomon_harness::internal::search::campaign::minimised::MinimisedRun;
-use rashomon_harness::internal::search::campaign::summary::Summary;
-use rashomon_harness::internal::search::triage::evidence::Line;
-use rashomon_harness::internal::search::triage::record::{Cell, Record};
 use rashomon_harness::judge::Judged;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_report::internal::campaign::page_of;
+use rashomon_search::campaign::minimised::MinimisedRun;
+use rashomon_search::campaign::summary::Summary;
+use rashomon_search::triage::evidence::Line;
+use rashomon_search::triage::record::{Cell, Record};
 
 use super::jobs::{Job, JobKind};
 use super::{Failure, Observer};

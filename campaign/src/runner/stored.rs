@@ -3,17 +3,17 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use rashomon_harness::internal::search::campaign::earlier_runs::EarlierRuns;
-use rashomon_harness::internal::search::campaign::log::{Loaded, LogError};
-use rashomon_harness::internal::search::campaign::plan::{Plan, Shard};
-use rashomon_harness::internal::search::campaign::summary::Summary;
-use rashomon_harness::internal::search::campaign::tally::Warning;
-use rashomon_harness::internal::search::campaign::triaged::{Triaged, lines_of_shard};
-use rashomon_harness::internal::search::hunt::is_hunt;
-use rashomon_harness::internal::search::hunt::state::{Entry, Hunt};
-use rashomon_harness::internal::search::triage::evidence::Line;
-use rashomon_harness::internal::search::triage::known::KnownIssues;
-use rashomon_harness::internal::search::triage::record::Record;
+use rashomon_search::campaign::earlier_runs::EarlierRuns;
+use rashomon_search::campaign::log::{Loaded, LogError};
+use rashomon_search::campaign::plan::{Plan, Shard};
+use rashomon_search::campaign::summary::Summary;
+use rashomon_search::campaign::tally::Warning;
+use rashomon_search::campaign::triaged::{Triaged, lines_of_shard};
+use rashomon_search::hunt::is_hunt;
+use rashomon_search::hunt::state::{Entry, Hunt};
+use rashomon_search::triage::evidence::Line;
+use rashomon_search::triage::known::KnownIssues;
+use rashomon_search::triage::record::Record;
 
 use super::minimised::MinimisedRuns;
 use super::reported::name_of_run;

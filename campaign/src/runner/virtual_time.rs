@@ -10,15 +10,14 @@ use std::{fmt, fs};
 
 use rashomon_checker::VerdictKind;
 use rashomon_checker::internal::verdict::finding::FindingKind;
-use rashomon_harness::internal::live_run::live::with_causes;
-use rashomon_harness::internal::search::triage::evidence::{Evidence, Line};
-use rashomon_harness::internal::search::triage::record::{Cell, Ending, Record};
-use rashomon_harness::internal::system::virtual_time::{Pace, VirtualRun, VirtualTime};
+use rashomon_harness::internal::run::live::with_causes;
+use rashomon_harness::internal::run::virtual_time::{Pace, VirtualRun, VirtualTime};
 use rashomon_harness::plan::Plan;
 use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::run::{Finished, RunnerError};
-use rashomon_harness::system::System;
+use rashomon_search::triage::evidence::{Evidence, Line};
+use rashomon_search::triage::record::{Cell, Ending, Record};
 
 use super::executor::CampaignExecutor;
 
@@ -65,18 +64,14 @@ pub(super) struct VirtualRuns<'a> {
 }
 
 impl CampaignExecutor<'_> {
-    /// Returns the runs of `plan`, if `system` has virtual time.
-    pub(super) fn virtual_runs<'p>(
-        &self,
-        system: &dyn System,
-        plan: &'p Plan,
-    ) -> Option<VirtualRuns<'p>> {
+    /// Returns the runs of `plan`, if the store has virtual time.
+    pub(super) fn virtual_runs<'p>(&self, plan: &'p Plan) -> Option<VirtualRuns<'p>> {
         let settings = VirtualRun {
             pace: Pace::Fast,
             recovery_timeout: self.limits.recovery_timeout,
             has_full_logs: false,
         };
-        Some(VirtualRuns { virtual_time: system.properties().virtual_time?, plan, settings })
+        Some(VirtualRuns { virtual_time: self.virtual_time.clone()?, plan, settings })
     }
 
     /// Executes the first of the `runs` of a seed in `directory`, and repeats any violation.

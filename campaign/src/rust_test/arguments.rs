@@ -6,12 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Parser;
-use rashomon_harness::internal::plan::request;
-use rashomon_harness::internal::search::campaign::plan::Part;
-use rashomon_harness::internal::search::triage::known::KnownIssues;
-use rashomon_harness::internal::search::triage::record::Cell;
+use rashomon_harness::internal::planning::request;
 use rashomon_harness::system::System;
 use rashomon_nemesis::internal::language::duration::parse_duration;
+use rashomon_search::campaign::plan::Part;
+use rashomon_search::triage::known::KnownIssues;
+use rashomon_search::triage::record::Cell;
 
 use crate::options::{Expectation, PlanOptions, repeatable};
 use crate::runner::Failure;

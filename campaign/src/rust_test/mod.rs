@@ -16,9 +16,9 @@ use rashomon_checker::consistency::Clocks;
 use rashomon_checker::verdict::Guarantees;
 use rashomon_harness::embedded::Embedded;
 use rashomon_harness::internal::embedded::in_process::system_of_test;
-use rashomon_harness::internal::live_run::live::with_causes;
-use rashomon_harness::internal::live_run::own_program::own_program_command;
-use rashomon_harness::internal::search::triage::record::Ending;
+use rashomon_harness::internal::run::live::with_causes;
+use rashomon_harness::internal::run::own_program::own_program_command;
+use rashomon_search::triage::record::Ending;
 
 use options::{Setting, TestOptions};
 use run::Invocation;

@@ -6,12 +6,13 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use rashomon_harness::internal::embedded::in_process::TestSettings;
-use rashomon_harness::internal::search::triage::record::{Cell, Ending};
+use rashomon_harness::internal::run::virtual_time::VirtualTime;
 use rashomon_harness::internal::system::properties::Properties;
 use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::System;
 use rashomon_nemesis::internal::os::virtual_std;
+use rashomon_search::triage::record::{Cell, Ending};
 use tokio::sync::watch;
 
 use super::commands::{Commands, VARIABLE};
@@ -27,7 +28,7 @@ pub(super) struct Invocation {
     pub(super) is_simulated: bool,
     /// The command that runs the test.
     pub(super) command: String,
-    pub(super) new_store: fn(TestSettings) -> Arc<dyn System>,
+    pub(super) new_store: fn(TestSettings) -> Arc<dyn VirtualTime>,
 }
 
 /// A test shows no progress.
@@ -61,7 +62,8 @@ pub(super) fn run(test: Invocation) -> Result<(Ending, String), Failure> {
         has_virtual_time: test.is_simulated,
         prints_logs: arguments.once,
     });
-    let (mut settings, notes) = arguments.settings(&store)?;
+    let (mut settings, notes) = arguments.settings(&(store.clone() as Arc<dyn System>))?;
+    settings.virtual_time = test.is_simulated.then(|| store.clone());
     settings.short_command = Some(Box::new(move |plan| commands.of_plan(plan)));
 
     let parent = arguments.out.clone().unwrap_or_else(default_parent);

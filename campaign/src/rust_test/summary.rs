@@ -4,11 +4,8 @@ use std::fs;
 use std::io::{self, Write};
 use std::path::Path;
 
-use rashomon_harness::internal::results::note::NoteKind;
+use rashomon_harness::internal::notes::note::NoteKind;
 use rashomon_harness::internal::run_files::redaction::redact_output;
-use rashomon_harness::internal::search::campaign::triaged::Triaged;
-use rashomon_harness::internal::search::triage::evidence::Evidence;
-use rashomon_harness::internal::search::triage::record::Ending;
 use rashomon_harness::internal::text::figures::{count, many};
 use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
@@ -19,6 +16,9 @@ use rashomon_report::internal::finding::logs::last_distinct_lines;
 use rashomon_report::internal::hunt::reproduction_rate;
 use rashomon_report::internal::hunt::view::{other_violations, reproduction_text};
 use rashomon_report::internal::terminal::run_summary::printable;
+use rashomon_search::campaign::triaged::Triaged;
+use rashomon_search::triage::evidence::Evidence;
+use rashomon_search::triage::record::Ending;
 
 use super::arguments::Arguments;
 use crate::output::OutputKind;

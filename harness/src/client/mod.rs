@@ -22,12 +22,12 @@ use rashomon_checker::internal::history::mismatch::ANOTHER_VALUE;
 use rashomon_nemesis::Node;
 use tokio::time::Instant;
 
+use crate::events::final_readers::FINAL_READERS;
 use crate::plan::Plan;
+use crate::results::obstacle::Obstacle;
 use crate::retry::Attempt;
-use crate::run::final_readers::FINAL_READERS;
 use crate::system::cluster_state::Survivors;
 use crate::system::command_environment::CommandEnvironment;
-use crate::system::obstacle::Obstacle;
 use crate::system::{BoxFuture, Client, Leader, SystemError, Unsettled};
 use crate::workload::Generator;
 use crate::workload::name::WorkloadName;

@@ -11,8 +11,8 @@ use tracing::Level;
 use super::nodes::{NodeTask, Nodes, Target};
 use super::{Embedded, lock};
 use crate::client::{ADMIN_TIMEOUT, ClusterHandle};
-use crate::run::orders::{Member, Reply, Task};
 use crate::system::cluster_state::Membership;
+use crate::system::membership::{Member, Reply, Task};
 use crate::system::{BoxFuture, Leader, Unsuitable};
 
 pub(super) const ADD: &str = "add";

@@ -26,11 +26,11 @@ use super::threads::Resources;
 use super::virtual_time::Simulation;
 use super::{Embedded, Setup, StartError, lock};
 use crate::client::{ClusterHandle, Endpoint};
+use crate::directory::run_dir::RunDir;
 use crate::plan::Plan;
 use crate::plan::streams::{Stream, stream};
-use crate::run::orders::{Member, Reply, Task};
-use crate::run_files::run_dir::RunDir;
 use crate::system::cluster_state::Membership;
+use crate::system::membership::{Member, Reply, Task};
 use crate::system::{Applied, BoxFuture, Client, Cluster, Ended, Leader, SystemError, Unsettled};
 
 /// Time allowed for the first election.

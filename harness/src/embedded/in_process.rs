@@ -14,17 +14,15 @@ use super::cluster::EmbeddedCluster;
 use super::log::Logging;
 use super::virtual_time::{Obstacle, Simulation};
 use super::{Embedded, admin};
+use crate::directory::run_dir::RunDir;
 use crate::judge::Judged;
-use crate::live_run::live::{RunError, SharedRecorder};
-use crate::live_run::runner::{Finished, Runner, RunnerError};
+use crate::notes::note::Note;
 use crate::plan::Plan;
-use crate::plan::capabilities::Hosting;
-use crate::results::note::Note;
-use crate::run_files::run_dir::RunDir;
-use crate::system::profile::Profile;
-use crate::system::properties::ClaimSource;
-use crate::system::properties::Properties;
-use crate::system::virtual_time::{Pace, VirtualRun, VirtualTime};
+use crate::plan::profile::Profile;
+use crate::run::live::{RunError, SharedRecorder};
+use crate::run::runner::{Finished, Runner, RunnerError};
+use crate::run::virtual_time::{Pace, VirtualRun, VirtualTime};
+use crate::system::properties::{ClaimSource, Hosting, Properties};
 use crate::system::{BoxFuture, Cluster, DEFAULT_ELECTION_TIME, System, SystemError, Unsuitable};
 
 /// Returns the command that repeats the run of a plan.
@@ -154,9 +152,6 @@ impl<E: Embedded> System for InProcess<E> {
         properties.recovery_timeout = E::RECOVERY_TIMEOUT;
         properties.claims = ClaimSource::RustTest;
         properties.has_partial_pauses = !self.has_virtual_time();
-        if self.has_virtual_time() {
-            properties.virtual_time = Some(Arc::new(system_of_test::<E>(self.settings.clone())));
-        }
         properties
     }
 

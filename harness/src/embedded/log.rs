@@ -18,8 +18,8 @@ use tracing_subscriber::filter::Targets;
 
 use super::lock;
 use super::virtual_time::Simulation;
+use crate::directory::run_dir::RunDir;
 use crate::run_files::logs::TimedLog;
-use crate::run_files::run_dir::RunDir;
 
 /// The environment variable that selects the events.
 const VARIABLE: &str = "RUST_LOG";

@@ -20,7 +20,7 @@ use super::lock;
 use super::log::NodeLog;
 use super::runtime::NodeRuntime;
 use super::turn::{TICK, Turns};
-use crate::system::virtual_time::Pace;
+use crate::run::virtual_time::Pace;
 
 /// The number of ticks for which [`Pace::RealAtFirst`] waits.
 const FIRST_TICKS: u32 = 500;

@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use super::fault_kinds::{self, Kinds};
 use super::violation::{Violation, Waiver, symptoms};
+use crate::directory::run_dir::RunDir;
 use crate::results::Results;
-use crate::run_files::run_dir::RunDir;
 
 /// An anomaly that the system's documentation describes. It is shown to the user only if a run has
 /// a violation of the same kind.
@@ -73,7 +73,7 @@ impl Caveat {
     }
 
     /// Reads the documented anomalies that were saved in the run directory.
-    pub(crate) fn load(directory: &RunDir) -> Vec<Caveat> {
+    pub fn load(directory: &RunDir) -> Vec<Caveat> {
         // Treat a missing or truncated file as empty, so that it cannot prevent the verdict from
         // being reported.
         let file = fs::read(directory.caveats()).unwrap_or_default();
@@ -83,7 +83,7 @@ impl Caveat {
     /// Returns the waiver of `violation`, from a run with `events`, if this caveat covers it. A
     /// store that can lose writes in a power loss can lose anything else too, so such a caveat
     /// covers every symptom. Its waiver blames the power loss.
-    pub(crate) fn waiver(&self, violation: &Violation, events: &Kinds) -> Option<Waiver> {
+    pub fn waiver(&self, violation: &Violation, events: &Kinds) -> Option<Waiver> {
         let mut waiver = Waiver { is_documented: true, ..Waiver::because(&self.text) };
         if self.trigger == Some(Trigger::PowerLoss) {
             waiver.blames.insert(fault_kinds::POWER_LOSS.to_owned());
@@ -118,7 +118,7 @@ impl Caveat {
 
 /// Returns the descriptions of the documented anomalies, saved in `directory`, that match the
 /// violations in `results`. For a valid run, they match the anomaly that its report explains.
-pub(crate) fn matching_caveats(
+pub fn matching_caveats(
     directory: &RunDir,
     results: &Results,
     history: Option<&History>,

@@ -1,6 +1,5 @@
 //! Checks a run's history, and assembles its results.
 
-use std::fs;
 use std::path::Path;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -17,21 +16,22 @@ use rashomon_checker::internal::verdict::spec::Extra;
 use rashomon_checker::verdict::{Guarantees, Limit, ModelProgram, Report};
 use rashomon_checker::{History, Options, Spec, VerdictKind};
 
+use super::cause::Case;
 use super::cause::log_line::quote_log;
-use super::cause::{Case, Cause};
 use super::caveat::matching_caveats;
 use super::coverage::{self, coverage, functions};
 use super::machine_delay::MachineDelay;
 use super::{Judged, evidence, warnings};
-use crate::migrate;
+use crate::directory::run_dir::RunDir;
+use crate::events::node_names::NodeNames;
+use crate::notes::note::{Note, NoteKind};
+use crate::operation::statistics::FunctionSummary;
 use crate::plan::{Plan, models};
 use crate::results::Results;
-use crate::results::note::{Note, NoteKind};
+use crate::results::cause::Cause;
+use crate::results::recovery::Recovery;
 use crate::results::remarks::Remarks;
-use crate::results::statistics::{Coverage, FunctionSummary};
-use crate::run::node_names::NodeNames;
-use crate::run::recovery::Recovery;
-use crate::run_files::run_dir::RunDir;
+use crate::results::statistics::Coverage;
 use crate::workload::commands::executions::Executions;
 use crate::workload::commands::properties::Properties;
 
@@ -133,12 +133,12 @@ pub(crate) fn judge_file(
 ///
 /// # Errors
 /// Fails if the file of warnings and measurements cannot be parsed.
-pub(crate) fn complete(
+pub fn complete(
     mut judged: Judged,
     directory: &RunDir,
     stopped_by: Option<&str>,
 ) -> Result<Judged, EvaluationError> {
-    let Remarks { warnings, notes, findings } = remarks(directory)?;
+    let Remarks { warnings, notes, findings } = Remarks::read(directory)?;
     let results = &mut judged.results;
     results.warnings = warnings;
     results.notes.extend(notes);
@@ -169,16 +169,6 @@ pub(crate) fn complete(
     results.stopped_by = stopped_by.map(str::to_owned);
     results.run = directory.path().to_owned();
     Ok(judged)
-}
-
-/// Reads the warnings and measurements that the cluster saved in the run directory. A file
-/// truncated by a full disk is treated as empty, so that the verdict is still reported.
-pub(crate) fn remarks(directory: &RunDir) -> Result<Remarks, serde_json::Error> {
-    let json = fs::read(directory.remarks()).unwrap_or_default();
-    match migrate::from_json(&json, migrate::results::upgrade_remarks) {
-        Err(error) if error.is_eof() => Ok(Remarks::default()),
-        read => read,
-    }
 }
 
 /// Checks the events of a run that has no directory yet.

@@ -8,13 +8,15 @@ use rashomon_checker::internal::consistency::objects::FINAL_READS;
 use rashomon_checker::internal::history::operation::Outcome;
 use rashomon_nemesis::internal::language::nodes::Cluster;
 
+use crate::events::fault_log;
+use crate::events::fault_log::FaultSpan;
+use crate::events::jepsen;
+use crate::events::node_names::NodeNames;
+use crate::operation::entry::nanoseconds;
 use crate::operation::functions::observes_state;
+use crate::operation::statistics::{FunctionSummary, Latency};
 use crate::plan::Plan;
-use crate::results::statistics::{Coverage, FunctionSummary, Latency};
-use crate::run::fault_log::{self, FaultSpan};
-use crate::run::jepsen;
-use crate::run::machine::nanoseconds;
-use crate::run::node_names::NodeNames;
+use crate::results::statistics::Coverage;
 use crate::text::figures::many;
 use crate::workload::commands::executions::{Execution, Executions};
 

@@ -18,9 +18,10 @@ use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 use rashomon_checker::internal::verdict::outcomes::{OutcomeCounter, Outcomes};
 use rashomon_nemesis::{Action, FaultPlan};
 
+use crate::events::fault_log;
+use crate::events::fault_log::FaultSpan;
 use crate::operation::functions::{is_read, observes_state};
 use crate::plan::Plan;
-use crate::run::fault_log::{self, FaultSpan};
 
 /// Collects, event by event, the evidence that a run's reads, writes and faults were really
 /// exercised.

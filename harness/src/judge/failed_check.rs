@@ -17,7 +17,7 @@ const KEPT_LINES: usize = 20;
 /// A test, command or assertion that has failed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct FailedCheck {
+pub struct FailedCheck {
     /// The name of the command that failed, or that ran the test.
     #[serde(skip_serializing_if = "Option::is_none")]
     command: Option<String>,
@@ -25,7 +25,7 @@ pub(crate) struct FailedCheck {
     test: Option<String>,
     /// The details of the finding, and the end of the output about this failure.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) lines: Vec<String>,
+    pub lines: Vec<String>,
     /// The panic, exception or failed assertion that ended a command, and its top frame.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     fatal: Vec<String>,
@@ -33,7 +33,7 @@ pub(crate) struct FailedCheck {
 
 impl FailedCheck {
     /// Returns every line that is kept of the failure's output.
-    pub(crate) fn all_lines(&self) -> impl Iterator<Item = &String> {
+    pub fn all_lines(&self) -> impl Iterator<Item = &String> {
         self.lines.iter().chain(&self.fatal)
     }
 
@@ -46,13 +46,13 @@ impl FailedCheck {
 
 impl Violation {
     /// Adds the command, the test and the output that the run's `executions` have of this violation.
-    pub(crate) fn add_execution(&mut self, executions: &Executions) {
+    pub fn add_execution(&mut self, executions: &Executions) {
         let Some((execution, own)) = executions.violation(&self.signature.cause) else { return };
         self.add_output(&execution.command, own.test.as_deref(), &own.output);
     }
 
     /// Adds the `command` and the `test` that failed, and their `output` about this violation.
-    pub(crate) fn add_output(&mut self, command: &str, test: Option<&str>, output: &[String]) {
+    pub fn add_output(&mut self, command: &str, test: Option<&str>, output: &[String]) {
         let cause = &self.signature.cause;
         let is_own = |fatal: &Fatal| {
             let has_message = cause.ends_with(&message_template(&fatal.line));
@@ -115,7 +115,7 @@ impl Violation {
     }
 
     /// Returns whether this violation and `other`, from another campaign, are one failure of a check.
-    pub(crate) fn is_same_check(&self, other: &Violation) -> bool {
+    pub fn is_same_check(&self, other: &Violation) -> bool {
         let covers = |whole: &Violation, part: &Violation| {
             part.suite_name().as_ref() == Some(&whole.signature.cause)
         };

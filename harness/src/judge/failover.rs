@@ -7,17 +7,17 @@ use rashomon_checker::internal::history::operation::Outcome;
 use rashomon_nemesis::{FaultKind, Node};
 
 use super::warnings::shortest_outage_ns;
+use crate::coordinator::faults::pacing::longest_failover;
+use crate::events::failover::Failover;
+use crate::events::node_names::NodeNames;
+use crate::notes::note::{Note, NoteKind};
 use crate::operation::Operation;
+use crate::operation::entry::nanoseconds;
 use crate::plan::Plan;
-use crate::plan::capabilities::Hosting;
-use crate::plan::request::Request;
+use crate::planning::request::Request;
 use crate::results::Results;
-use crate::results::note::{Note, NoteKind};
-use crate::run::failover::Failover;
-use crate::run::faults::pacing::longest_failover;
-use crate::run::machine::nanoseconds;
-use crate::run::node_names::NodeNames;
 use crate::system::System;
+use crate::system::properties::Hosting;
 use crate::text::figures::span;
 
 /// Says that no other node took over during `failover`.

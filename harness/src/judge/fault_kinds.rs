@@ -8,19 +8,22 @@ use std::collections::BTreeSet;
 use rashomon_checker::History;
 
 use super::outage::majority_was_down;
+use crate::events::fault_log::{CRASH, FaultSpan};
 use crate::results::Results;
-use crate::run::fault_log::{CRASH, FaultSpan};
 
-pub(crate) type Kinds = BTreeSet<String>;
+/// The names of some kinds of fault.
+pub type Kinds = BTreeSet<String>;
 
-pub(crate) const KILL: &str = "kill";
-pub(crate) const POWER_LOSS: &str = "power-loss";
+/// A node's process is killed.
+pub const KILL: &str = "kill";
+/// A node loses its process and its unsynced data.
+pub const POWER_LOSS: &str = "power-loss";
 /// A thread is held at a crash point, and then continues.
-pub(crate) const SUSPEND: &str = "suspend";
+pub const SUSPEND: &str = "suspend";
 /// The simulator starts the nodes' clocks at different times.
 const CLOCK_OFFSET: &str = "clock-offset";
 /// Any fault at all.
-pub(crate) const ANY: &str = "any";
+pub const ANY: &str = "any";
 /// Any fault that changes a node's files.
 const DAMAGE: &str = "damage";
 /// Any fault that ends a node's process.
@@ -48,7 +51,7 @@ const FAMILIES: [(&str, &[&str]); 9] = [
 const OTHERS: [&str; 7] = [ANY, "pause", "squeeze", CLOCK_OFFSET, SUSPEND, FAILOVER, MAJORITY_DOWN];
 
 /// Returns the kind of the schedule step or action `text`, or `None` if it only ends a fault.
-pub(crate) fn of_step(text: &str) -> Option<String> {
+pub fn of_step(text: &str) -> Option<String> {
     let action = text.rsplit_once(" then ").map_or(text, |(_, action)| action);
     let mut words = action.split_whitespace();
     if action.starts_with("at ") {
@@ -63,7 +66,7 @@ pub(crate) fn of_step(text: &str) -> Option<String> {
 }
 
 /// Returns the kind of the faults that have this `verb`, or `None` if they only end a fault.
-pub(crate) fn of_verb(verb: &str) -> Option<String> {
+pub fn of_verb(verb: &str) -> Option<String> {
     Some(match verb {
         "cut" => "partition".into(),
         "fail" => "disk-error".into(),
@@ -74,13 +77,13 @@ pub(crate) fn of_verb(verb: &str) -> Option<String> {
 }
 
 /// Returns the kinds of the `faults` that took effect, and began no later than `until_ns`.
-pub(crate) fn of_run(faults: &[FaultSpan], until_ns: u64) -> Kinds {
+pub fn of_run(faults: &[FaultSpan], until_ns: u64) -> Kinds {
     let counts = |it: &&FaultSpan| it.took_effect && it.from_ns <= until_ns;
     faults.iter().filter(counts).filter_map(of_fault).collect()
 }
 
 /// Returns the kind of a recorded `fault`.
-pub(crate) fn of_fault(fault: &FaultSpan) -> Option<String> {
+pub fn of_fault(fault: &FaultSpan) -> Option<String> {
     match fault.action() {
         // This crash only follows from another fault.
         None if fault.kind == CRASH => None,
@@ -91,7 +94,7 @@ pub(crate) fn of_fault(fault: &FaultSpan) -> Option<String> {
 }
 
 /// Returns what the faults of a run led to. Only its `history` can show that a majority was down.
-pub(crate) fn events_of_run(results: &Results, history: Option<&History>) -> Kinds {
+pub fn events_of_run(results: &Results, history: Option<&History>) -> Kinds {
     let has_failover = results.coverage.leaders.len() > 1;
     let has_outage = results.recovery.missing.is_some()
         && history.is_some_and(|history| majority_was_down(results, history));
@@ -100,7 +103,7 @@ pub(crate) fn events_of_run(results: &Results, history: Option<&History>) -> Kin
 }
 
 /// Returns whether `kinds` has the kind `name`, or one of the family `name`.
-pub(crate) fn contains(kinds: &Kinds, name: &str) -> bool {
+pub fn contains(kinds: &Kinds, name: &str) -> bool {
     if name == ANY {
         return kinds.iter().any(|kind| ![FAILOVER, MAJORITY_DOWN].contains(&kind.as_str()));
     }
@@ -109,7 +112,7 @@ pub(crate) fn contains(kinds: &Kinds, name: &str) -> bool {
 }
 
 /// Returns the kinds that each of `sets` [`contains`].
-pub(crate) fn common(sets: &BTreeSet<Kinds>) -> Kinds {
+pub fn common(sets: &BTreeSet<Kinds>) -> Kinds {
     let all = BTreeSet::from_iter(sets.iter().flatten().map(String::as_str).chain([RESTART]));
     let is_common = |kind: &&str| sets.iter().all(|set| contains(set, kind));
     let mut common = Kinds::from_iter(all.into_iter().filter(is_common).map(str::to_owned));
@@ -120,19 +123,19 @@ pub(crate) fn common(sets: &BTreeSet<Kinds>) -> Kinds {
 }
 
 /// Returns whether a fault of this `kind` destroys data that a node has written.
-pub(crate) fn destroys_data(kind: &str) -> bool {
+pub fn destroys_data(kind: &str) -> bool {
     kind == POWER_LOSS || contains(&Kinds::from([kind.to_owned()]), DAMAGE)
 }
 
 /// Returns whether `name` is a kind, a family or an event.
-pub(crate) fn is_name(name: &str) -> bool {
+pub fn is_name(name: &str) -> bool {
     let is_named = |verb| name.strip_prefix(verb).is_some_and(|it: &str| !it.is_empty());
     is_named("admin ") || is_named("inject ") || names().contains(name)
 }
 
 /// Returns every kind of fault that a schedule can inject, except admin actions, custom faults and
 /// the mere holding of a thread.
-pub(crate) fn all() -> BTreeSet<&'static str> {
+pub fn all() -> BTreeSet<&'static str> {
     let members = FAMILIES.iter().flat_map(|(_, members)| members.iter().copied());
     let is_fault =
         |name: &&str| ![ANY, CLOCK_OFFSET, SUSPEND, FAILOVER, MAJORITY_DOWN].contains(name);
@@ -140,7 +143,7 @@ pub(crate) fn all() -> BTreeSet<&'static str> {
 }
 
 /// Returns every fixed name.
-pub(crate) fn names() -> BTreeSet<&'static str> {
+pub fn names() -> BTreeSet<&'static str> {
     let families = FAMILIES.iter().flat_map(|(family, members)| members.iter().chain([family]));
     families.copied().chain(OTHERS).collect()
 }

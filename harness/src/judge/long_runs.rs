@@ -21,12 +21,13 @@ use super::Judged;
 use super::check::{End, Scope, assemble_results};
 use super::coverage::{coverage, fault_intervals, overlaps_any};
 use super::evidence::Evidence;
+use crate::events::fault_log;
+use crate::notes::note::Note;
 use crate::operation::functions::is_read;
+use crate::operation::statistics::{FunctionSummary, Latency};
 use crate::plan::Plan;
-use crate::results::note::Note;
-use crate::results::statistics::{Coverage, FunctionSummary, Latency};
-use crate::run::fault_log;
-use crate::run::recovery::Recovery;
+use crate::results::recovery::Recovery;
+use crate::results::statistics::Coverage;
 use crate::text::figures::count;
 
 /// A streaming summary of a history: statistics and the most recent events.

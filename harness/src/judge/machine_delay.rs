@@ -5,8 +5,8 @@ use std::{fs, io};
 
 use serde::{Deserialize, Serialize};
 
-use crate::results::note::{Note, NoteKind};
-use crate::run_files::run_dir::RunDir;
+use crate::directory::run_dir::RunDir;
+use crate::notes::note::{Note, NoteKind};
 use crate::text::figures::span;
 
 /// The delays from which the median, the 90th and the 99th percentile show a busy machine. The
@@ -17,7 +17,7 @@ const BUSY_P99_NS: u64 = 150_000_000;
 
 /// Quantiles of the time that a thread had to wait for a CPU during the workload, in nanoseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct MachineDelay {
+pub struct MachineDelay {
     pub(crate) p50_ns: u64,
     pub(crate) p90_ns: u64,
     pub(crate) p99_ns: u64,
@@ -29,7 +29,7 @@ impl MachineDelay {
         directory.path().join("delay.json")
     }
 
-    pub(crate) fn save(&self, directory: &RunDir) -> io::Result<()> {
+    pub fn save(&self, directory: &RunDir) -> io::Result<()> {
         fs::write(Self::path(directory), serde_json::to_vec(self)?)
     }
 

@@ -9,7 +9,7 @@ pub(crate) mod caveat;
 pub(crate) mod check;
 pub(crate) mod coverage;
 pub(crate) mod evidence;
-mod failed_check;
+pub(crate) mod failed_check;
 pub(crate) mod failover;
 pub(crate) mod fault_kinds;
 pub(crate) mod long_runs;
@@ -19,15 +19,4 @@ pub(crate) mod signature;
 pub(crate) mod violation;
 pub(crate) mod warnings;
 
-use rashomon_checker::History;
-
-use crate::results::Results;
-
-/// A checked run: its results and its history.
-#[derive(Debug)]
-pub struct Judged {
-    /// The verdict and statistics.
-    pub results: Results,
-    /// The operations, for the report's timeline.
-    pub history: History,
-}
+pub use crate::results::judged::Judged;

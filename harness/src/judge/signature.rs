@@ -38,7 +38,7 @@ impl Signature {
     }
 
     /// Returns the signature of a violation of which only `finding` is known.
-    pub(crate) fn of_finding(finding: &Finding) -> Self {
+    pub fn of_finding(finding: &Finding) -> Self {
         let (kind, name) = (finding.kind.as_str(), finding.name.as_deref());
         let (guarantee, cause) = match (finding.kind, name) {
             (FindingKind::Guarantee, Some(name)) => (name, name),
@@ -49,7 +49,7 @@ impl Signature {
     }
 
     /// Returns a finding that has this signature, with the description `why`.
-    pub(crate) fn to_finding(&self, why: &str) -> Finding {
+    pub fn to_finding(&self, why: &str) -> Finding {
         match FindingKind::all().find(|kind| kind.as_str() == self.guarantee) {
             Some(kind) => Finding::new(kind, why).named(&self.cause),
             None if self.guarantee == RECOVERY => Finding::new(FindingKind::NotRecovered, why),

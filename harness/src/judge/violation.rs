@@ -23,18 +23,20 @@ use crate::results::Results;
 use crate::workload::commands::test_results::message::message_template;
 
 /// The names of symptoms that several guarantees share.
-pub(crate) mod symptoms {
+pub mod symptoms {
     pub(crate) const ANY: &str = "any";
-    pub(crate) const LOST_WRITE: &str = "lost-write";
-    pub(crate) const STALE_READ: &str = "stale-read";
-    pub(crate) const CRASH: &str = "crash";
-    pub(crate) const NOT_RECOVERED: &str = "not-recovered";
+    /// An acknowledged write is gone.
+    pub const LOST_WRITE: &str = "lost-write";
+    /// A read missed an earlier write.
+    pub const STALE_READ: &str = "stale-read";
+    /// A node exited without a fault.
+    pub const CRASH: &str = "crash";
+    /// The healed cluster did not serve or agree.
+    pub const NOT_RECOVERED: &str = "not-recovered";
 }
 
 /// The name of the finding that a cluster did not start after a crash during its first start.
 pub const FIRST_START: &str = "first-start";
-/// The name of the finding that a healthy majority accepted no write.
-pub const MAJORITY_STALLED: &str = "majority-stalled";
 /// The name of the finding that a leader's term is lower than an earlier one.
 pub const TERM_WENT_BACK: &str = "term-went-back";
 
@@ -72,40 +74,42 @@ impl Severity {
 /// The reason why a violation does not count.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Waiver {
+pub struct Waiver {
     /// The name of the known issue, if the violation is one.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) issue: Option<String>,
-    pub(crate) reason: String,
+    pub issue: Option<String>,
+    /// The explanation that reports show.
+    pub reason: String,
     /// Whether the store's documentation describes the violation.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) is_documented: bool,
+    pub is_documented: bool,
     /// The kinds of fault that the waiver blames.
     #[serde(skip_serializing_if = "Kinds::is_empty")]
-    pub(crate) blames: Kinds,
+    pub blames: Kinds,
     /// Whether the violation may be real, so that the run is UNKNOWN.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) leaves_doubt: bool,
+    pub leaves_doubt: bool,
     /// Whether the known issue stands for every failure of the user's command.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) covers_suite: bool,
+    pub covers_suite: bool,
     /// Whether nothing excuses the violation, but it falls short of a proof.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) is_evidence: bool,
+    pub is_evidence: bool,
 }
 
 impl Waiver {
-    pub(crate) fn because(reason: impl Into<String>) -> Self {
+    /// Returns a waiver that is neither a known issue nor documented.
+    pub fn because(reason: impl Into<String>) -> Self {
         Waiver { reason: reason.into(), ..Waiver::default() }
     }
 
     /// Returns the waiver of a finding that the run itself waived, such as a deliberate stop.
-    pub(crate) fn expected() -> Self {
+    pub fn expected() -> Self {
         Waiver::because("expected after the injected faults")
     }
 
     /// Returns the waiver of a violation that needs perfect clocks, which nobody has stated.
-    pub(crate) fn unstated_clocks() -> Self {
+    pub fn unstated_clocks() -> Self {
         Waiver {
             leaves_doubt: true,
             ..Waiver::because("undecided until the store's clocks are stated")
@@ -126,50 +130,55 @@ impl Waiver {
 
 /// One violation of a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Violation {
+pub struct Violation {
     #[serde(flatten)]
-    pub(crate) signature: Signature,
-    pub(crate) kind: FindingKind,
-    pub(crate) severity: Severity,
-    pub(crate) why: String,
+    /// What it has in common with others of its kind.
+    pub signature: Signature,
+    /// The kind of its finding.
+    pub kind: FindingKind,
+    /// How much harm it does.
+    pub severity: Severity,
+    /// What happened, as a sentence.
+    pub why: String,
     /// The fatal log line of a crash, followed by its top frames.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) fatal: Vec<String>,
+    pub fatal: Vec<String>,
     /// The error that a node logged just before it exited without a fatal line.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) last_error: Option<String>,
+    pub last_error: Option<String>,
     /// How a crashed process ended. Without a fatal line, only that tells a segmentation fault from a
     /// deliberate exit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) exit: Option<ProcessExit>,
+    pub exit: Option<ProcessExit>,
     /// Whether a node crashed while it was being stopped gracefully.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) during_stop: bool,
+    pub during_stop: bool,
     /// The kinds of fault that took effect before the violation.
     #[serde(default, skip_serializing_if = "Kinds::is_empty")]
-    pub(crate) faults: Kinds,
+    pub faults: Kinds,
     /// The time by which the violation had occurred, in nanoseconds, if that is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) at_ns: Option<u64>,
+    pub at_ns: Option<u64>,
     /// Whether this is the first internal invariant that a simulation found violated.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) is_root_cause: bool,
+    pub is_root_cause: bool,
     /// Whether writes that were lost in the same run may explain this anomaly.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) follows_loss: bool,
+    pub follows_loss: bool,
     /// Whether this is a violation only with perfect clocks, which nobody has stated.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) needs_stated_clocks: bool,
+    pub needs_stated_clocks: bool,
     /// The user's test, command or assertion that reported the violation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) check: Option<FailedCheck>,
+    pub check: Option<FailedCheck>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) waiver: Option<Waiver>,
+    /// Why it does not count, if it does not.
+    pub waiver: Option<Waiver>,
 }
 
 impl Violation {
     /// Returns the violations in `results`, the most severe first. Waived findings are included.
-    pub(crate) fn all(results: &Results) -> Vec<Self> {
+    pub fn all(results: &Results) -> Vec<Self> {
         let rows = || {
             results
                 .guarantees
@@ -217,7 +226,8 @@ impl Violation {
         all
     }
 
-    pub(crate) fn of_row(row: &Row, results: &Results) -> Self {
+    /// Returns the violation of the guarantee in `row`, which is one of those of `results`.
+    pub fn of_row(row: &Row, results: &Results) -> Self {
         let is_linearizability = row.guarantee == LINEARIZABLE;
         let counterexample = results.finding.as_ref().filter(|_| is_linearizability);
         let is_durable = |row: &Row| is_durability(row) && row.verdict == Status::Held;
@@ -255,7 +265,7 @@ impl Violation {
         }
     }
 
-    pub(crate) fn of_finding(finding: &Finding) -> Self {
+    pub fn of_finding(finding: &Finding) -> Self {
         let severity = match (finding.kind, finding.name.as_deref()) {
             (FindingKind::Crash | FindingKind::LogPattern, _) => Severity::Crash,
             (FindingKind::NotRecovered, Some("data-missing")) => Severity::DataLoss,
@@ -296,13 +306,13 @@ impl Violation {
     }
 
     /// Returns a violation of which only the signature and the description are known.
-    pub(crate) fn of_signature(signature: &Signature, why: &str) -> Self {
+    pub fn of_signature(signature: &Signature, why: &str) -> Self {
         Violation { signature: signature.clone(), ..Self::of_finding(&signature.to_finding(why)) }
     }
 
     /// Returns the text that identifies the violation whatever its symptoms, faults and commands:
     /// an [error's key](crash_key), or the name of an internal invariant or of a failed check.
-    pub(crate) fn key(&self) -> Option<String> {
+    pub fn key(&self) -> Option<String> {
         match self.log_lines() {
             [line, frames @ ..] => Some(crash_key(line, frames)),
             [] => (self.is_root_cause || self.is_about_property())
@@ -311,22 +321,22 @@ impl Violation {
     }
 
     /// Returns the line in which a node says why it failed, followed by its top frames.
-    pub(crate) fn log_lines(&self) -> &[String] {
+    pub fn log_lines(&self) -> &[String] {
         if self.fatal.is_empty() { self.last_error.as_slice() } else { &self.fatal }
     }
 
     /// Returns whether this violation keeps its run from being valid until something excuses it.
-    pub(crate) fn needs_excuse(&self) -> bool {
+    pub fn needs_excuse(&self) -> bool {
         self.waiver.as_ref().is_none_or(|waiver| self.needs_stated_clocks && waiver.leaves_doubt)
     }
 
     /// Returns whether one of the user's tests, commands or assertions has failed.
-    pub(crate) fn is_about_property(&self) -> bool {
+    pub fn is_about_property(&self) -> bool {
         crate::workload::commands::names_property(&self.signature.cause)
     }
 
     /// Returns the name of the symptom, as a file of known issues gives it.
-    pub(crate) fn symptom(&self) -> String {
+    pub fn symptom(&self) -> String {
         let Signature { guarantee, cause } = &self.signature;
         match self.kind {
             FindingKind::Guarantee if self.severity == Severity::DataLoss => symptoms::LOST_WRITE,
@@ -342,7 +352,7 @@ impl Violation {
     }
 
     /// Returns whether `name` is the symptom, the anomaly or the violated guarantee.
-    pub(crate) fn is_named(&self, name: &str) -> bool {
+    pub fn is_named(&self, name: &str) -> bool {
         let Signature { guarantee, cause } = &self.signature;
         // Parentheses may be all that tells two of the user's tests or messages apart.
         let anomaly = match cause.split_once(" (") {
@@ -363,19 +373,19 @@ impl Violation {
     }
 
     /// Returns whether `name` stands for every failure of the command that reported the violation.
-    pub(crate) fn is_suite_named(&self, name: &str) -> bool {
+    pub fn is_suite_named(&self, name: &str) -> bool {
         self.suite_name().is_some_and(|suite| is_same_symptom(&suite, name))
     }
 
     /// Returns the symptom of a crash that logged no fatal line, such as `crash-signal-11`.
-    pub(crate) fn exit_symptom(&self) -> Option<String> {
+    pub fn exit_symptom(&self) -> Option<String> {
         let exit = self.exit.filter(|_| self.fatal.is_empty())?;
         Some(format!("{}-{}", symptoms::CRASH, exit.to_string().replace(' ', "-")))
     }
 
     /// Returns what is left of the violation's identity if no log line identifies it. One bug
     /// causes many anomalies, so this is the violated guarantee.
-    pub(crate) fn guarantee(&self) -> String {
+    pub fn guarantee(&self) -> String {
         match self.kind {
             FindingKind::Guarantee if self.severity != Severity::DataLoss => {
                 self.signature.guarantee.clone()
@@ -390,7 +400,7 @@ impl Violation {
 
     /// Returns whether this violation, from a similar run, may be a recurrence of `other`. A milder
     /// symptom is not: a wrong result does not show that the store can lose data.
-    pub(crate) fn repeats(&self, other: &Violation) -> bool {
+    pub fn repeats(&self, other: &Violation) -> bool {
         let is_failure = |it: &Violation| it.severity <= Severity::Crash;
         match (self.key(), other.key()) {
             (Some(one), Some(other)) => one == other,
@@ -401,7 +411,7 @@ impl Violation {
 
     /// Returns whether stored data was lost, stale or diverged. Each workload reports that as a
     /// violation of its own guarantees.
-    pub(crate) fn is_about_stored_data(&self) -> bool {
+    pub fn is_about_stored_data(&self) -> bool {
         let Signature { guarantee, cause } = &self.signature;
         self.severity == Severity::DataLoss
             || [LINEARIZABLE, "convergence"].contains(&&**guarantee)
@@ -424,7 +434,7 @@ impl Violation {
 /// Returns the [core](errors::core) of the error in `line`. A generic error has none, and is
 /// identified by its template and its top frame. One bug can be reached from several callers, so the
 /// other frames are left out.
-pub(crate) fn crash_key(line: &str, frames: &[String]) -> String {
+pub fn crash_key(line: &str, frames: &[String]) -> String {
     errors::core(line).unwrap_or_else(|| {
         // A runtime quotes only values, but a program may quote the name of its invariant.
         let template =
@@ -435,7 +445,7 @@ pub(crate) fn crash_key(line: &str, frames: &[String]) -> String {
 
 /// Returns whether `key` is `whole`, or lacks only its frame. A node can be stopped while it is
 /// writing its stack trace.
-pub(crate) fn is_part_of(key: &str, whole: &str) -> bool {
+pub fn is_part_of(key: &str, whole: &str) -> bool {
     key == whole || whole.split_once('\n').is_some_and(|(line, _)| line == key)
 }
 
@@ -448,7 +458,7 @@ fn is_durability(row: &Row) -> bool {
 }
 
 /// Sorts `all` by severity, removes repetitions, and marks the consequences of lost writes.
-pub(crate) fn without_consequences(mut all: Vec<Violation>) -> Vec<Violation> {
+pub fn without_consequences(mut all: Vec<Violation>) -> Vec<Violation> {
     sort::by(&mut all, |violation| {
         (
             violation.waiver.is_some(),
@@ -501,10 +511,10 @@ mod tests {
     use rashomon_checker::internal::history::read::read_bytes;
 
     use super::*;
+    use crate::events::fault_log;
     use crate::judge::check::{Scope, judge_events};
     use crate::plan::Plan;
-    use crate::run::fault_log;
-    use crate::run::recovery::Recovery;
+    use crate::results::recovery::Recovery;
 
     #[test]
     fn a_loss_explains_a_stale_read_whether_or_not_the_clocks_are_stated() {
@@ -520,7 +530,7 @@ mod tests {
                      8,ok,n1,read,x,1,9";
         let recording = read_bytes(table.replace(' ', "").as_bytes(), "h.csv", None).unwrap();
         let guarantees = "no-lost-writes,read-your-writes".parse().unwrap();
-        let plan = Plan { guarantees, ..crate::run::tests::plan("at 0s heal") };
+        let plan = Plan { guarantees, ..crate::coordinator::tests::plan("at 0s heal") };
         for is_stated in [true, false] {
             let mut events = recording.events.clone();
             events.extend((!is_stated).then(|| fault_log::unstated_clocks().event(9, 10)));

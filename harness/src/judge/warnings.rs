@@ -9,12 +9,12 @@ use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 use rashomon_nemesis::internal::language::directive::Directive;
 use rashomon_nemesis::{FaultKind, FileFault, Schedule};
 
+use crate::events::failover::Failover;
+use crate::events::fault_log::FaultSpan;
+use crate::notes::note::{Note, NoteKind};
 use crate::plan::Plan;
 use crate::plan::models::is_maelstrom;
 use crate::results::Results;
-use crate::results::note::{Note, NoteKind};
-use crate::run::failover::Failover;
-use crate::run::fault_log::FaultSpan;
 use crate::text::figures::{count, span};
 use crate::workload::commands::properties::Properties;
 
@@ -79,17 +79,17 @@ fn failover_time(results: &Results, history: &History) -> u64 {
 
 /// The time of a workload during which no operation succeeded.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Outage {
+pub struct Outage {
     /// The total length of the outages.
-    pub(crate) total_ns: u64,
+    pub total_ns: u64,
     /// The length of the workload.
-    pub(crate) workload_ns: u64,
+    pub workload_ns: u64,
 }
 
 impl Outage {
     /// Measures the outages in the whole `history` of a run. Returns `None` if no operation ended,
     /// or if the workload consists of commands, which set their own pace.
-    pub(crate) fn of(results: &Results, history: &History) -> Option<Self> {
+    pub fn of(results: &Results, history: &History) -> Option<Self> {
         let plan = &results.plan;
         if plan.workload.commands().is_some() {
             return None;
@@ -175,7 +175,7 @@ mod tests {
 
     use super::*;
     use crate::judge::check::{Scope, judge_events};
-    use crate::run::recovery::Recovery;
+    use crate::results::recovery::Recovery;
 
     #[test]
     fn only_long_periods_without_a_success_are_outages() {
@@ -194,7 +194,7 @@ mod tests {
         let time = std::time::Duration::from_secs(30);
         let kinds = "kill".parse().unwrap();
         let faults = FaultPlan::Drawn { kinds, swarm: false, seed: 1, time, nodes: 3 };
-        let plan = Plan { faults, ..crate::run::tests::plan("") };
+        let plan = Plan { faults, ..crate::coordinator::tests::plan("") };
         for (served, expected) in [("3000000000", 2_000_000_000), ("null", 0)] {
             let value = format!(
                 r#"{{"lost":[1],"partition":false,"from":1000000000,"to":9000000000,"served":{served}}}"#

@@ -57,7 +57,7 @@ fn is_qualified_class(word: &str) -> bool {
 
 /// Returns the words that identify the error in `line`, in lower case, or `None` if the message is
 /// generic.
-pub(crate) fn core(line: &str) -> Option<String> {
+pub fn core(line: &str) -> Option<String> {
     let template = templates::template(line).to_lowercase();
     // Neither an exception's class nor its thread says which bug it is.
     let start = template.split(' ').position(is_qualified_class).map_or(0, |class| class + 1);
@@ -78,7 +78,7 @@ pub(crate) fn core(line: &str) -> Option<String> {
 }
 
 /// Returns a regular expression that matches the lines with these `words`, such as a [`core()`].
-pub(crate) fn pattern(words: &str) -> String {
+pub fn pattern(words: &str) -> String {
     // Line numbers change with every build.
     let stable = |word: &str| regex::escape(word.trim_end_matches(|c: char| c.is_ascii_digit()));
     format!("(?i){}", Vec::from_iter(words.split(' ').map(stable)).join(".*"))

@@ -8,7 +8,7 @@
 //! | `errors` | the part of an error message that is the same whichever program prints it |
 //! | [`ranking`] | the messages that are unusual for a run |
 
-pub(crate) mod errors;
+pub mod errors;
 pub mod fatal;
 pub mod ranking;
 pub mod severity;

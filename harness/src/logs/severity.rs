@@ -109,7 +109,7 @@ fn alternatives(levels: impl RangeBounds<Level>) -> String {
 }
 
 /// Returns whether `text` names a warning, an error or an exception anywhere, whatever its own level.
-pub(crate) fn mentions_problem(text: &str) -> bool {
+pub fn mentions_problem(text: &str) -> bool {
     static PROBLEM: LazyLock<Regex> = LazyLock::new(|| {
         let words = alternatives(Level::Warning..);
         Regex::new(&format!(r"(?i)\b(?:{words})\b|{EXCEPTION}")).expect("the pattern is valid")

@@ -14,7 +14,8 @@ const WORDS_MAX: usize = 24;
 /// Number of words that [`plain_words`] keeps.
 const PLAIN_WORDS_MAX: usize = 32;
 
-pub(crate) const DATE_WORDS: [&str; 19] = [
+/// The names of months and weekdays, which a template leaves out.
+pub const DATE_WORDS: [&str; 19] = [
     "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec", "Mon",
     "Tue", "Wed", "Thu", "Fri", "Sat", "Sun",
 ];
@@ -24,10 +25,10 @@ static SOURCE_LOCATION: LazyLock<Regex> = LazyLock::new(|| {
 });
 
 /// A short hash of a template. It is stored in logs, so it must not change between releases.
-pub(crate) type Hash = u32;
+pub type Hash = u32;
 
 /// Returns the level, message and error of a JSON log record, or else the line itself.
-pub(crate) fn message(line: &str) -> String {
+pub fn message(line: &str) -> String {
     let record = line.starts_with('{').then(|| serde_json::from_str(line).ok()).flatten();
     let Some(serde_json::Value::Object(record)) = record else { return line.trim().to_owned() };
     let fields = ["level", "msg", "message", "error"].map(|name| record.get(name)?.as_str());
@@ -53,13 +54,13 @@ pub(super) fn is_source_location(word: &str) -> bool {
 }
 
 /// Returns the template of a log line.
-pub(crate) fn template(line: &str) -> String {
+pub fn template(line: &str) -> String {
     let message = message(line);
     Vec::from_iter(message.split_whitespace().filter_map(constant_part).take(WORDS_MAX)).join(" ")
 }
 
 /// Returns a regular expression that matches the lines with the same template as `line`.
-pub(crate) fn pattern(line: &str) -> String {
+pub fn pattern(line: &str) -> String {
     let message = message(line);
     let (mut pattern, mut end) = (String::new(), 0);
     for word in message.split_whitespace().filter_map(constant_part).take(WORDS_MAX) {
@@ -76,11 +77,13 @@ pub(crate) fn pattern(line: &str) -> String {
     pattern
 }
 
-pub(crate) fn hash(line: &str) -> Hash {
+/// Returns the hash of the template of `line`.
+pub fn hash(line: &str) -> Hash {
     hash_of_template(&template(line))
 }
 
-pub(crate) fn hash_of_template(template: &str) -> Hash {
+/// Returns a hash of `template` that is the same in every build.
+pub fn hash_of_template(template: &str) -> Hash {
     let digest = Sha256::digest(template);
     Hash::from_be_bytes([digest[0], digest[1], digest[2], digest[3]])
 }

@@ -8,7 +8,7 @@ use super::{JsonObject, change_text, elements, for_each_object, prose};
 
 /// Converts a `campaign.json`. A campaign is resumed only if its commands equal those that are
 /// printed now, so their verbs are converted too.
-pub(crate) fn upgrade_plan(plan: &mut Value) {
+pub fn upgrade_plan(plan: &mut Value) {
     for list in ["parts", "bases"] {
         elements(plan.get_mut(list)).for_each(upgrade_part);
     }
@@ -30,7 +30,7 @@ fn upgrade_part(part: &mut Value) {
 }
 
 /// Converts a line of a `runs.jsonl`.
-pub(crate) fn upgrade_line(line: &mut Value) {
+pub fn upgrade_line(line: &mut Value) {
     upgrade_part(line);
     for_each_object(line, &|object| {
         if let Some(measures) = object.get_mut("measures") {

@@ -27,7 +27,7 @@ mod command;
 pub mod comparison;
 pub mod history;
 pub(crate) mod inputs;
-pub(crate) mod known_issues;
+pub mod known_issues;
 pub mod plan;
 mod prose;
 pub mod results;
@@ -56,7 +56,7 @@ pub struct FormatNumber;
 
 impl FormatNumber {
     /// The name of the field.
-    pub(crate) const KEY: &str = "format_number";
+    pub const KEY: &str = "format_number";
     const CURRENT: u32 = 9;
 }
 
@@ -85,7 +85,7 @@ pub(crate) fn upgrade(file: &mut Value, convert: Upgrade) {
 }
 
 /// Returns the text of a JSON file in the current format.
-pub(crate) fn upgraded_json(json: &[u8], convert: Upgrade) -> serde_json::Result<Cow<'_, [u8]>> {
+pub fn upgraded_json(json: &[u8], convert: Upgrade) -> serde_json::Result<Cow<'_, [u8]>> {
     #[derive(Deserialize)]
     struct Header {
         format_number: Option<FormatNumber>,

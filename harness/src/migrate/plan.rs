@@ -2,16 +2,16 @@
 
 use std::path::Path;
 
-use super::is_unnumbered;
-use crate::run_files::run_dir::RunDir;
 use rashomon_checker::consistency::{Clocks, Guarantee};
 use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 use rashomon_checker::verdict::Guarantees;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use super::is_unnumbered;
 use super::verbs::upgrade_schedule;
 use super::{JsonObject, change_text};
+use crate::directory::run_dir::RunDir;
 
 /// Converts a plan to the current format.
 pub(crate) fn upgrade(plan: &mut Value) {

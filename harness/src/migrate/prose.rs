@@ -7,8 +7,8 @@ use regex::Regex;
 use serde_json::{Value, json};
 
 use super::JsonObject;
-use crate::results::note::{Note, NoteKind};
-use crate::run::observation::Observation;
+use crate::notes::note::{Note, NoteKind};
+use crate::notes::observation::Observation;
 
 /// The start of each line of `figures` that has no label, with its kind.
 const UNLABELLED_FIGURES: [(&str, NoteKind); 6] = [

@@ -11,7 +11,9 @@ use super::command::{move_settings_into_store, upgrade_command};
 use super::history::{UNSCHEDULED_KINDS, upgrade_sentence};
 use super::verbs::upgrade_schedule;
 use super::{change_text, elements, for_each_object, plan, prose, rename};
-use crate::results::Results;
+
+/// The value of `schema` in the current `results.json`.
+pub(crate) const SCHEMA: u32 = 3;
 
 /// The fields that format 1 named differently, as `(sibling, old name, current name)`. A rename
 /// applies only to the objects that also have the field `sibling`.
@@ -29,9 +31,9 @@ const RENAMED_FIELDS: [(&str, &str, &str); 8] = [
 /// Converts the results of a run to the current format.
 pub(crate) fn upgrade(results: &mut Value) {
     // Results that a program has serialised itself have a schema, but no format number.
-    let is_old = |schema: &u64| *schema < Results::SCHEMA.into();
+    let is_old = |schema: &u64| *schema < SCHEMA.into();
     let Some(schema) = results["schema"].as_u64().filter(is_old) else { return };
-    results["schema"] = Results::SCHEMA.into();
+    results["schema"] = SCHEMA.into();
     if schema == 1 {
         rename_fields(results);
     }
@@ -72,9 +74,9 @@ pub(crate) fn upgrade_remarks(remarks: &mut Value) {
     }
 }
 
-/// Returns whether the run with these `results` was simulated, although it has saved no scenario.
-pub fn was_simulated(results: &Results) -> bool {
-    results.reproduce.starts_with("rashomon sim ")
+/// Returns whether the run that this `command` repeats was simulated, although it has saved no scenario.
+pub fn was_simulated(command: &str) -> bool {
+    command.starts_with("rashomon sim ")
 }
 
 fn upgrade_finding(finding: &mut Value) {

@@ -13,10 +13,9 @@ use serde_json::{Value, json};
 use super::command::upgrade_command;
 use super::verbs::{RENAMED_VERBS, upgrade_schedule, with_old_verbs};
 use super::{Upgrade, campaign, comparison, history, plan, results, shards, upgraded_json, verbs};
+use crate::events::fault_log;
+use crate::events::fault_log::{Impact, Injected};
 use crate::plan::Plan;
-use crate::run::fault_log::{self, Impact, Injected};
-use crate::search::hunt::drill::Drill;
-use crate::search::triage::known::KnownIssues;
 
 /// Example arguments for each of the [`RENAMED_VERBS`].
 const ARGUMENTS: [&str; 8] =
@@ -234,12 +233,6 @@ fn a_campaign_and_its_runs_agree_on_the_names_of_their_faults() {
 }
 
 #[test]
-fn known_issues_may_have_the_old_key() {
-    let text = |key: &str| format!("[[issue]]\nname = 'symptoms = 1'\n{key} = ['crash']\n");
-    assert_eq!(KnownIssues::parse(&text("symptoms")).unwrap().text(), text("symptom"));
-}
-
-#[test]
 fn a_valid_run_loses_its_remark_about_an_expected_anomaly() {
     let held = "20 operations satisfy convergence";
     let stored = format!("{held}; not linearizable, as expected of this store: a stale read");
@@ -280,10 +273,7 @@ fn a_hunts_steps_drills_and_anomalies_get_their_current_names() {
         hunt["weaknesses"],
         json!([{ "anomaly": "lost writes" }, { "anomaly": "pram violated" }])
     );
-    assert_eq!(
-        Drill::deserialize(&hunt["drill"]).unwrap().activity.to_string(),
-        "rare calls on wal"
-    );
+    assert_eq!(hunt["drill"]["activity"], json!({ "other": "rare calls on wal" }));
 }
 
 #[test]

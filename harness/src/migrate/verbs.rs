@@ -24,7 +24,7 @@ const KEYWORDS_BEFORE_NAMES: [&str; 8] = ["when", "calls", "enters", "runs", "on
 const KEYWORDS_OF_OTHER_STEPS: [&str; 4] = ["admin", "inject", "nodes", "wait"];
 
 /// Returns the current spelling of `verb`. Any other word is returned unchanged.
-pub(crate) fn upgrade_verb(verb: &str) -> &str {
+pub fn upgrade_verb(verb: &str) -> &str {
     RENAMED_VERBS.iter().find(|(old, _)| *old == verb).map_or(verb, |(_, current)| current)
 }
 

@@ -10,7 +10,7 @@ pub(super) const ACCOUNT_FIELDS: [&str; 2] = ["from", "to"];
 
 /// Returns whether an operation with function `f` is read-only. `value` is evaluated only for
 /// transactions.
-pub(crate) fn is_read(f: &str, value: impl FnOnce() -> Value) -> bool {
+pub fn is_read(f: &str, value: impl FnOnce() -> Value) -> bool {
     match f {
         // `generate` (an ID), `echo` and `assign` (logs to a consumer) do not change stored data,
         // so they count as reads.
@@ -23,7 +23,7 @@ pub(crate) fn is_read(f: &str, value: impl FnOnce() -> Value) -> bool {
 
 /// Returns whether an operation observes the store's state. Unlike [`is_read`], this includes
 /// operations that also modify it, such as `dequeue`.
-pub(crate) fn observes_state(f: &str, value: impl FnOnce() -> Value) -> bool {
+pub fn observes_state(f: &str, value: impl FnOnce() -> Value) -> bool {
     match f {
         "dequeue" | "drain" => true,
         TRANSACTION => steps(&value()).any(|step| step.is_read()),

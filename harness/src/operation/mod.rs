@@ -14,7 +14,9 @@
 //! A transaction is one operation whose value is a list of steps, as in Jepsen's histories:
 //! `[["r", "x0", null], ["append", "x1", 7]]`. Its result is the same list with what the reads saw.
 
+pub(crate) mod entry;
 pub(crate) mod functions;
+pub(crate) mod statistics;
 pub(crate) mod transaction;
 
 use std::fmt;

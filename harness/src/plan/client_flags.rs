@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use rashomon_checker::verdict::Guarantees;
 
-/// How the clients behave and what they expect, as in the fields of [`Request`](super::request::Request) with these names.
+/// How the clients behave and what they expect, as in the fields of [`Request`](crate::planning::request::Request) with these names.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ClientFlags {
     /// The value of `--operation-timeout`.

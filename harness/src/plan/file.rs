@@ -11,15 +11,13 @@ use std::{fs, io};
 use rashomon_checker::Spec;
 use rashomon_checker::consistency::Clocks;
 use rashomon_checker::verdict::Guarantees;
-use rashomon_nemesis::internal::os::tool::lacks_namespaces;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{Plan, models};
+use crate::directory::run_dir::RunDir;
 use crate::migrate::{self, FormatNumber};
-use crate::run_files::run_dir::RunDir;
-use crate::system::System;
 use crate::workload::name::WorkloadName;
 
 /// The valid keys of the TOML table `faults.drawn`, which configures random faults.
@@ -48,11 +46,11 @@ pub struct PlanFile {
     pub(crate) unstated_clocks: bool,
     /// The names of the nodes from which random faults pick, in order, if nodes have names.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(super) fault_targets: Vec<String>,
+    pub(crate) fault_targets: Vec<String>,
     /// Whether the nodes had loopback addresses and link proxies, because the machine gave them no
     /// namespaces. A repetition uses whichever its own machine allows.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    without_namespaces: bool,
+    pub(crate) without_namespaces: bool,
     /// The plan.
     #[serde(flatten)]
     pub plan: Plan,
@@ -91,16 +89,6 @@ impl PlanFile {
         }
     }
 
-    /// Records the nodes of `system` from which random faults pick, and how they are connected.
-    pub(crate) fn with_nodes_of(self, system: &dyn System) -> Self {
-        let without_namespaces = system.needs_hosts() && lacks_namespaces();
-        PlanFile {
-            fault_targets: super::targets::fault_targets(system),
-            without_namespaces,
-            ..self
-        }
-    }
-
     /// Replaces the clocks by which the plan's store is taken to order writes.
     pub fn state_clocks(&mut self, clocks: Clocks) {
         self.plan.expected |= self.plan.guarantees.clocks != clocks;
@@ -127,7 +115,7 @@ impl PlanFile {
         fs::write(directory.plan(), toml::to_string_pretty(self).map_err(io::Error::other)?)
     }
 
-    /// Returns the [recovery timeout](crate::live_run::runner::Runner::recovery_timeout), if the run had one.
+    /// Returns the [recovery timeout](crate::run::runner::Runner::recovery_timeout), if the run had one.
     pub fn recovery_timeout(&self) -> Option<Duration> {
         self.recovery_timeout_ms.map(Duration::from_millis)
     }

@@ -1,16 +1,14 @@
 //! The plan of a run, with every choice resolved so that the run can be inspected and repeated.
 
-pub(crate) mod capabilities;
 pub(crate) mod client_flags;
 pub(crate) mod file;
 pub(crate) mod models;
-pub(crate) mod request;
-pub(crate) mod roles;
-pub(crate) mod store_name;
+pub(crate) mod profile;
 pub(crate) mod streams;
-mod targets;
 
-use std::time::Duration;
+use std::io;
+use std::path::Path;
+use std::time::{Duration, SystemTime};
 
 use rashomon_checker::internal::common::text::quote;
 use rashomon_checker::internal::model::built_in::Model;
@@ -21,8 +19,9 @@ use rashomon_nemesis::FaultPlan;
 use serde::{Deserialize, Serialize};
 
 use self::client_flags::ClientFlags;
-use self::store_name::{as_given, split_store_name};
-use crate::system::profile::Profile;
+use crate::directory::run_dir::RunDir;
+use crate::directory::store_name::{as_given, split_store_name};
+use crate::plan::profile::Profile;
 use crate::workload::Reads;
 use crate::workload::script::Script;
 
@@ -121,10 +120,6 @@ impl Plan {
         Duration::from_millis(self.operation_timeout_ms.max(Plan::OPERATION_TIMEOUT_MS))
     }
 
-    /// Prefix of the setting that is appended to a store string to record the name declared in a
-    /// store file.
-    pub const NAME_SETTING: &'static str = "@name=";
-
     /// Default memory limit of a live run, in MiB.
     pub(crate) const MEMORY_LIMIT_MIB: u32 = 8_192;
 
@@ -160,10 +155,20 @@ impl Plan {
     }
 
     /// Returns the name that a store file declares, if it does, followed by the user's settings.
-    pub(crate) fn store_label(&self) -> Option<String> {
+    pub fn store_label(&self) -> Option<String> {
         let (store, name) = split_store_name(&self.store)?;
         let path_end = store.to_ascii_lowercase().find(".toml:");
         Some(name.to_owned() + path_end.map_or("", |end| &store[end + ".toml".len()..]))
+    }
+
+    /// Creates a new directory under `parent` for a run of this plan.
+    ///
+    /// # Errors
+    /// See [`RunDir::create`].
+    pub fn create_directory(&self, parent: &Path) -> io::Result<RunDir> {
+        let store = RunDir::name_of_store(&self.store);
+        let name = format!("{store}-{}-{}", self.workload.name, self.seed);
+        RunDir::create(parent, &name, SystemTime::now())
     }
 
     /// Returns the duration of the workload.

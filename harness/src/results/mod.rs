@@ -1,8 +1,11 @@
 //! The results of a run, as written to `results.json`. The schema is versioned: fields may be added
 //! at any time, but a field's meaning changes only with [`Results::SCHEMA`].
 
+pub(crate) mod cause;
+pub(crate) mod judged;
 pub(crate) mod messages;
-pub(crate) mod note;
+pub(crate) mod obstacle;
+pub(crate) mod recovery;
 pub(crate) mod remarks;
 pub(crate) mod statistics;
 
@@ -18,13 +21,14 @@ use rashomon_checker::internal::verdict::guarantees::{self, LINEARIZABLE, Row, S
 use serde::{Deserialize, Serialize};
 
 use self::messages::MessageLine;
-use self::note::Note;
-use self::statistics::{Coverage, FunctionSummary};
-use crate::judge::cause::Cause;
+use self::statistics::Coverage;
+use crate::directory::run_dir::RunDir;
 use crate::migrate;
+use crate::notes::note::Note;
+use crate::operation::statistics::FunctionSummary;
 use crate::plan::Plan;
-use crate::run::recovery::Recovery;
-use crate::run_files::run_dir::RunDir;
+use crate::results::cause::Cause;
+use crate::results::recovery::Recovery;
 use crate::text::figures::{count, many};
 
 /// The outcome of one run.
@@ -90,7 +94,7 @@ pub struct Results {
 #[doc(hidden)]
 impl Results {
     /// The current version of the schema.
-    pub const SCHEMA: u32 = 3;
+    pub const SCHEMA: u32 = migrate::results::SCHEMA;
 
     /// Returns the command that repeats the run, if only the user's own program or test can do so.
     pub fn own_program_command(&self) -> Option<&str> {
@@ -270,7 +274,7 @@ impl Results {
 mod notes {
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-    use super::note::Note;
+    use crate::notes::note::Note;
 
     #[derive(Serialize, Deserialize)]
     #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]

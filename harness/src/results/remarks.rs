@@ -7,10 +7,10 @@ use rashomon_checker::internal::verdict::finding::Finding;
 use serde::Deserialize;
 use serde::Serialize;
 
-use super::note::Note;
-use crate::judge::check;
+use crate::directory::run_dir::RunDir;
+use crate::migrate;
+use crate::notes::note::Note;
 use crate::run_files::redaction;
-use crate::run_files::run_dir::RunDir;
 
 /// Information about a run that is not in its history. A cluster may save it in the run directory
 /// when it stops.
@@ -33,12 +33,22 @@ impl Remarks {
         Remarks { notes: notes.into_iter().collect(), ..Remarks::default() }
     }
 
+    /// Reads the remarks that are saved in `directory`. A file truncated by a full disk is treated as
+    /// empty, so that the verdict is still reported.
+    pub(crate) fn read(directory: &RunDir) -> Result<Self, serde_json::Error> {
+        let json = fs::read(directory.remarks()).unwrap_or_default();
+        match migrate::from_json(&json, migrate::results::upgrade_remarks) {
+            Err(error) if error.is_eof() => Ok(Remarks::default()),
+            read => read,
+        }
+    }
+
     /// Adds these remarks to those that are already saved in `directory`.
     ///
     /// # Errors
     /// Fails if the file cannot be written.
     pub fn add_to(mut self, directory: &RunDir) -> io::Result<()> {
-        let saved = check::remarks(directory).unwrap_or_default();
+        let saved = Remarks::read(directory).unwrap_or_default();
         for note in &mut self.notes {
             note.text = redaction::redact(&note.text);
         }
@@ -59,7 +69,6 @@ impl Remarks {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::judge::check;
 
     #[test]
     fn remarks_from_several_sources_are_all_saved() {
@@ -69,6 +78,6 @@ mod tests {
         for note in [&clients, &disks, &clients] {
             Remarks::of_notes([note.clone()]).add_to(&directory).unwrap();
         }
-        assert_eq!(check::remarks(&directory).unwrap().notes, [disks, clients]);
+        assert_eq!(Remarks::read(&directory).unwrap().notes, [disks, clients]);
     }
 }

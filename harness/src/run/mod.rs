@@ -1,56 +1,40 @@
-//! One run of any system, as a state machine without clock, sockets or threads.
-//!
-//! A run tests safety first and liveness afterwards. Clients run the workload while faults are
-//! injected; then all faults are healed, and the system must serve requests and converge again.
-//! TigerBeetle's VOPR ends its simulations the same way.
-//!
-//! [`Runner`] runs a plan and checks its history.
+//! Runs a plan against a system, and checks its history. See [`Runner`].
 
-// A driver passes each `Input` to a `Run` and executes the resulting `Effect`s. There are two
-// drivers: `live_run` for real processes, and the simulator for virtual time. Both therefore share
-// all decisions made here.
-//
 // | module | purpose |
 // |---|---|
-// | `machine`, `effects` | the state of a run, and its inputs and effects |
-// | `clients` | assigns operations to clients, and builds their history entries |
-// | `faults` | injects and heals faults, and tracks whether they took effect |
-// | `crash_points` | crash points in the history |
-// | `orders` | membership changes and leadership transfers |
-// | `recovery` | healing, the final reads, and the convergence check |
-// | `failover` | the record of a period in which a minority is lost |
-// | `liveness` | the rule that a healthy majority serves, and the final writes |
-// | `probe` | measures how long writes take to appear at every node |
-// | `live_hooks` | the methods that only the live driver calls |
-// | `fault_log` | fault and leader events in the history |
-// | `node_names` | node names other than n1, n2 and so on |
-// | `jepsen` | fault events in Jepsen histories |
+// | `runner`, `monitor` | a run from plan to verdict, and checking while it runs |
+// | `live` | starts the system, records its history and stops it |
+// | `driver` | executes the run's effects |
+// | `client_task`, `client_problems` | the clients' operations, and their own problems |
+// | `late_writes` | whether the final reads lack a write, and how long a search waits for it |
+// | `history_file` | writes the history |
+// | `virtual_time` | the runs of a system that has virtual time |
+// | `commands` | the user's commands, and assertions |
+// | `directive_tasks` | tasks for crash points, admin actions and custom faults |
+// | `delay_probe`, `stalls` | the delay that the machine itself adds, and the time that no deadline counts |
+// | `own_program` | the command that repeats a run of a system in the user's program |
+// | `memory`, `timeouts` | the memory limit, and timeouts for calls into the system |
 
-mod active_faults;
-pub(crate) mod clients;
-pub(crate) mod crash_points;
-pub(crate) mod effects;
-pub(crate) mod entry;
-pub(crate) mod failover;
-pub(crate) mod fault_log;
-pub(crate) mod faults;
-pub(crate) mod final_readers;
-mod final_reads;
-pub(crate) mod jepsen;
-pub(crate) mod live_hooks;
-pub(crate) mod liveness;
-pub(crate) mod machine;
-pub(crate) mod node_names;
-pub(crate) mod observation;
-pub(crate) mod orders;
-pub(crate) mod probe;
-pub(crate) mod recovery;
-#[cfg(test)]
-pub(crate) mod tests;
+mod client_problems;
+mod client_task;
+mod commands;
+mod delay_probe;
+mod directive_tasks;
+mod driver;
+pub(crate) mod history_file;
+pub(crate) mod late_writes;
+pub(crate) mod live;
+mod memory;
+mod monitor;
+pub(crate) mod own_program;
+pub(crate) mod runner;
+mod stalls;
+pub(crate) mod timeouts;
+pub(crate) mod virtual_time;
 
-pub use crate::live_run::runner::{Finished, Runner, RunnerError};
+pub use runner::{Finished, Runner, RunnerError};
 
 /// The directory of a run.
 pub mod run_dir {
-    pub use crate::run_files::run_dir::RunDir;
+    pub use crate::directory::run_dir::RunDir;
 }

@@ -13,8 +13,8 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use rashomon_checker::internal::common::sort;
 use serde::{Deserialize, Serialize};
 
-use super::run_dir::RunDir;
-use crate::run::machine::nanoseconds;
+use crate::directory::run_dir::RunDir;
+use crate::operation::entry::nanoseconds;
 
 /// Interval at which log lengths are polled. On an idle machine this bounds the error of a line's
 /// timestamp.
@@ -203,11 +203,7 @@ pub fn read(
 
 /// Returns the lines of the log of `node` from the byte `start`, but at most its last
 /// [`SEARCHED_BYTES`] bytes. A link is not followed, because the run may come from someone else.
-pub(crate) fn last_lines(
-    run: &RunDir,
-    node: &str,
-    start: u64,
-) -> impl Iterator<Item = String> + use<> {
+pub fn last_lines(run: &RunDir, node: &str, start: u64) -> impl Iterator<Item = String> + use<> {
     let path = run.node(node).join(LOG_FILE);
     let open = || {
         let length = fs::symlink_metadata(&path).ok().filter(|metadata| metadata.is_file())?.len();

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use super::run_dir::RunDir;
+use crate::directory::run_dir::RunDir;
 
 /// File size at which the log rotates to a new file.
 const FILE_BYTES: usize = 8 << 20;

@@ -12,7 +12,7 @@ use rashomon_nemesis::Node;
 
 use super::redaction::files::is_secret_file;
 use super::redaction::masked::Masked;
-use super::run_dir::RunDir;
+use crate::directory::run_dir::RunDir;
 
 /// Maximum data kept per node, in bytes. Blocks of zeros are stored as holes and do not count.
 const LIMIT: u64 = 64 << 20;

@@ -13,7 +13,7 @@ use std::{fmt, fs};
 use rashomon_checker::internal::common::text::prefix_within;
 use serde::{Deserialize, Serialize};
 
-use super::run_dir::RunDir;
+use crate::directory::run_dir::RunDir;
 
 const SERVER_FILE: &str = "server.json";
 

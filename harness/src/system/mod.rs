@@ -7,18 +7,11 @@
 pub(crate) mod client_state;
 pub(crate) mod cluster_state;
 pub(crate) mod command_environment;
-pub(crate) mod obstacle;
-pub(crate) mod profile;
+pub(crate) mod membership;
+pub(crate) mod missing_operation;
 pub(crate) mod properties;
 pub(crate) mod variation;
-pub(crate) mod virtual_time;
 
-use client_state::ClientProblem;
-use client_state::SessionId;
-use cluster_state::Ending;
-use cluster_state::Membership;
-use cluster_state::Survivors;
-use properties::Properties;
 use std::collections::BTreeSet;
 use std::future::Future;
 use std::ops::RangeInclusive;
@@ -37,22 +30,27 @@ use rashomon_nemesis::internal::os::journal::JournalError;
 use rashomon_nemesis::internal::os::tool::Tool;
 use rashomon_nemesis::{Action, Node};
 
-use crate::judge::Judged;
+use crate::directory::run_dir::RunDir;
 use crate::operation::{Answer, Operation};
 use crate::plan::Plan;
-use crate::plan::capabilities::{Hosting, MissingOperation};
-use crate::run::orders::{Member, Reply, Task};
-use crate::run::recovery::PROGRESS_TIMEOUT;
+use crate::results::judged::Judged;
 use crate::run_files::inputs::Inputs;
-use crate::run_files::run_dir::RunDir;
+use crate::system::membership::{Member, Reply, Task};
+use crate::system::missing_operation::MissingOperation;
+use crate::system::properties::{Hosting, PROGRESS_TIMEOUT};
 use crate::workload::Generator;
 use crate::workload::name::WorkloadName;
+use client_state::ClientProblem;
+use client_state::SessionId;
+use cluster_state::Ending;
+use cluster_state::Membership;
+use cluster_state::Survivors;
 use command_environment::CommandEnvironment;
+use properties::Properties;
 use variation::Variation;
-use virtual_time::VirtualTime;
 
-pub use obstacle::Obstacle;
-pub use profile::Profile;
+pub use crate::plan::profile::{Profile, Unsuitable};
+pub use crate::results::obstacle::{Obstacle, Unsettled};
 
 /// The election time of a system that states none.
 pub(crate) const DEFAULT_ELECTION_TIME: Duration = Duration::from_secs(3);
@@ -333,11 +331,6 @@ pub trait System: Send + Sync {
     ) -> BoxFuture<'a, Result<Box<dyn Cluster>, SystemError>>;
 }
 
-/// An error that explains why a system cannot be tested as requested.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct Unsuitable(pub String);
-
 /// A failure of the system or its environment that prevents the test from continuing.
 #[derive(Debug, thiserror::Error)]
 pub enum SystemError {
@@ -434,17 +427,6 @@ pub struct Ended {
     pub observed: String,
     /// Whether the fault is a power loss that is known to have discarded no data.
     pub discarded_nothing: bool,
-}
-
-/// The reason why a cluster has not converged yet.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Unsettled {
-    /// The kind of problem. By default, a node does not serve requests.
-    pub kind: Obstacle,
-    /// Description of the problem, such as `n2 does not answer`.
-    pub why: String,
-    /// A digest of the nodes' state. The cluster counts as making progress while this changes.
-    pub state: u64,
 }
 
 /// A running system. Dropping it stops all its processes.

@@ -1,8 +1,10 @@
 //! The constant properties of a system.
 
-use super::VirtualTime;
-use std::sync::Arc;
 use std::time::Duration;
+
+/// Default time that a healed system may go without progress. It is generous, so that a slow
+/// machine does not cause a false violation.
+pub const PROGRESS_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Properties of a system that its [`Profile`](super::Profile) does not have.
 #[derive(Clone, Debug, Default)]
@@ -29,8 +31,22 @@ pub struct Properties {
     pub has_partial_pauses: bool,
     /// Whether the user has stated that their commands use the store, where that cannot be counted.
     pub assumes_contact: bool,
-    /// Executes the system's runs, if it has virtual time.
-    pub virtual_time: Option<Arc<dyn VirtualTime>>,
+}
+
+/// Where a store's nodes run and keep their data, which decides the faults that can act on them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Hosting {
+    /// Each run starts its own processes, or simulates them. The system injects the faults itself.
+    Processes,
+    /// Each run starts unmodified binaries in a sandbox, where they can be traced. Their data is in
+    /// directories of the run.
+    Sandbox,
+    /// The nodes are tasks in this process, or talk only to it through pipes. Only the kinds of
+    /// fault in the profile can act on them.
+    Embedded,
+    /// The nodes are already running. Their data is out of reach, and all runs share them.
+    External,
 }
 
 /// The place where a store's claims are stated.

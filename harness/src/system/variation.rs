@@ -49,7 +49,8 @@ impl Variation {
         Variation { speeds_up: true, ..self }
     }
 
-    pub(crate) fn speeds_up(&self) -> bool {
+    /// Returns whether the setting is [marked](Self::speeding_up) as speeding the store up.
+    pub fn speeds_up(&self) -> bool {
         self.speeds_up
     }
 
@@ -82,7 +83,7 @@ impl Variation {
     }
 
     /// Returns `name=value` for a random value, or `None` if there are no values.
-    pub(crate) fn generate(&self, rng: &mut impl Rng) -> Option<String> {
+    pub fn generate(&self, rng: &mut impl Rng) -> Option<String> {
         let value = match &self.values {
             Values::Choice(values) => values.choose(rng)?.clone(),
             Values::Range(range, _) if range.is_empty() => return None,
@@ -93,7 +94,7 @@ impl Variation {
 
     /// Returns the setting with only its values near the minimum, if it is a threshold. Choices are
     /// thresholds if they are numbers with the same unit.
-    pub(crate) fn near_minimum(&self) -> Option<Self> {
+    pub fn near_minimum(&self) -> Option<Self> {
         let values = match &self.values {
             _ if !self.is_threshold || self.speeds_up => return None,
             Values::Range(range, unit) => {
@@ -113,7 +114,7 @@ impl Variation {
 }
 
 /// Returns a number in `range`, which must not be empty. Each order of magnitude is equally likely.
-pub(crate) fn log_uniform(range: RangeInclusive<u64>, rng: &mut impl Rng) -> u64 {
+pub fn log_uniform(range: RangeInclusive<u64>, rng: &mut impl Rng) -> u64 {
     let (low, high) = (*range.start() as f64 + 0.5, *range.end() as f64 + 1.5);
     let value = low * portable_power(high / low, rng.random()) - 0.5;
     (value as u64).clamp(*range.start(), *range.end())

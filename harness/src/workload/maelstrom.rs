@@ -15,7 +15,7 @@ use super::messaging::kafka::KafkaGenerator;
 use super::{Generator, ONE_OBJECT, Reads, Workload, nil};
 use crate::operation::transaction::Step;
 use crate::operation::{Operation, Outcome};
-use crate::plan::Plan;
+use crate::workload::name::WorkloadName;
 
 pub(super) const ECHO: Workload = Workload {
     name: "echo",
@@ -120,20 +120,24 @@ impl Generator for CounterGenerator {
     }
 }
 
-/// Returns a generator of the operations that Maelstrom generates for the workload of `plan`.
-pub fn generator(plan: &Plan, options: KeyOptions) -> Box<dyn Generator> {
+/// Returns a generator of the operations that Maelstrom generates for `workload`.
+pub fn generator(
+    workload: WorkloadName,
+    clients_per_node: u16,
+    options: KeyOptions,
+) -> Box<dyn Generator> {
     let transactions = |write| {
         let max_length = options.max_txn_length.max(1);
         Box::new(TransactionGenerator { keys: KeyPool::new(options), max_length, write })
     };
-    match plan.workload.name {
+    match workload.name {
         // Options such as `key-dist` belong to Rashomon's own generators.
-        name if plan.workload.to_string() != name => plan.workload.new_generator(),
-        "register" => Box::new(RegisterGenerator::new(plan.concurrency / plan.nodes.max(1) / 2)),
+        name if workload.to_string() != name => workload.new_generator(),
+        "register" => Box::new(RegisterGenerator::new(clients_per_node / 2)),
         "list-append" => transactions(Step::append as fn(Value, i64) -> Step),
         "rw-register" => transactions(Step::write),
         "kafka" => Box::new(KafkaGenerator::new(options)),
-        _ => plan.workload.new_generator(),
+        _ => workload.new_generator(),
     }
 }
 

@@ -11,7 +11,7 @@ pub mod key_pool;
 pub mod keys;
 pub mod maelstrom;
 mod messaging;
-pub(crate) mod name;
+pub mod name;
 mod objects;
 mod result_shape;
 pub mod script;
@@ -56,7 +56,7 @@ pub const LONG_WATCHES: &str = "long watches";
 pub const ONE_OBJECT: &str = "one object without a key";
 
 /// Workloads that are available only for nodes that use Maelstrom's protocol.
-pub(crate) static MAELSTROM_ONLY: &[Workload] = &[
+pub static MAELSTROM_ONLY: &[Workload] = &[
     maelstrom::ECHO,
     maelstrom::UNIQUE_IDS,
     maelstrom::BROADCAST,

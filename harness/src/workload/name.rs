@@ -73,7 +73,7 @@ pub struct UnknownWorkload(String);
 
 #[doc(hidden)]
 impl WorkloadName {
-    pub(crate) const fn of(workload: &'static Workload) -> Self {
+    pub const fn of(workload: &'static Workload) -> Self {
         WorkloadName { workload, custom: None, options: [None; 4] }
     }
 
@@ -217,7 +217,7 @@ impl WorkloadName {
     }
 
     /// Creates a generator for this workload, with its options applied.
-    pub(crate) fn new_generator(self) -> Box<dyn Generator> {
+    pub fn new_generator(self) -> Box<dyn Generator> {
         let (mut generator, [keys, length, _, key_dist]) = ((self.generator)(), self.options);
         keys.into_iter().for_each(|count| _ = generator.set_key_count(count));
         length.into_iter().for_each(|length| _ = generator.set_max_txn_length(length));
@@ -237,7 +237,7 @@ impl WorkloadName {
     }
 
     /// Returns the final reads for `keys`.
-    pub(crate) fn final_reads(self, keys: &[Value]) -> Vec<Operation> {
+    pub fn final_reads(self, keys: &[Value]) -> Vec<Operation> {
         match (self.custom, self.reads) {
             (Some(Custom { final_read: None, .. }), _) => Vec::new(),
             (Some(_), Reads::Whole(f)) if !keys.is_empty() => Reads::Each(f).of(keys),

@@ -11,9 +11,9 @@ use rashomon_checker::internal::history::event::{Event, EventType, Process};
 
 use super::name::WorkloadName;
 use crate::operation::Operation;
+use crate::operation::entry::Entry;
 use crate::operation::functions::observes_state;
 use crate::operation::transaction::TRANSACTION;
-use crate::run::entry::Entry;
 
 impl WorkloadName {
     /// Returns whether the workload's model can interpret `result`, which `operation` returned.
@@ -56,10 +56,10 @@ mod tests {
 
     use super::super::{ALL, MAELSTROM_ONLY};
     use super::*;
+    use crate::coordinator::clients::Worker;
     use crate::operation::functions::observes_state;
     use crate::operation::transaction::Step;
     use crate::operation::{Answer, Outcome};
-    use crate::run::clients::Worker;
     use crate::workload::name::WorkloadName;
 
     const VALUES: &str = r#"null true -7 1.5 1e400 99999999999999999999999999999999999999999 ""

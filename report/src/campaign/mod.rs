@@ -8,14 +8,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 use std::path::Path;
 
-use rashomon_harness::internal::search::campaign::plan::Shard;
-use rashomon_harness::internal::search::campaign::summary::{Kind, Row, Summary};
-use rashomon_harness::internal::search::campaign::triaged::Triaged;
-use rashomon_harness::internal::search::triage::checks::CheckReport;
-use rashomon_harness::internal::search::triage::evidence::{Evidence, Line};
-use rashomon_harness::internal::search::triage::record::{Cell, Ending, Record};
 use rashomon_harness::internal::text::figures::{count, many};
 use rashomon_harness::run::run_dir::RunDir;
+use rashomon_search::campaign::plan::Shard;
+use rashomon_search::campaign::summary::{Kind, Row, Summary};
+use rashomon_search::campaign::triaged::Triaged;
+use rashomon_search::triage::checks::CheckReport;
+use rashomon_search::triage::evidence::{Evidence, Line};
+use rashomon_search::triage::record::{Cell, Ending, Record};
 
 use crate::cases::{self, Case, Suite};
 use crate::document::look::Look;
@@ -204,10 +204,10 @@ fn case_of_check(check: &CheckReport<'_>, run: &Record, place: &str, check_count
 mod tests {
     use crate::document::look::Detail;
     use rashomon_harness::internal::judge::signature::Signature;
-    use rashomon_harness::internal::search::campaign::plan::{Part, Plan, Shard, Slot};
-    use rashomon_harness::internal::search::campaign::summary::Summary;
-    use rashomon_harness::internal::search::comparison::plan::Mode;
-    use rashomon_harness::internal::search::triage::record::{Cell, Ending, Record};
+    use rashomon_search::campaign::plan::{Part, Plan, Shard, Slot};
+    use rashomon_search::campaign::summary::Summary;
+    use rashomon_search::comparison::plan::Mode;
+    use rashomon_search::triage::record::{Cell, Ending, Record};
 
     use super::*;
 

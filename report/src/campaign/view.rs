@@ -2,11 +2,11 @@
 
 use std::path::Path;
 
-use rashomon_harness::internal::search::campaign::minimised::MinimisedRun;
-use rashomon_harness::internal::search::campaign::summary::Kind;
-use rashomon_harness::internal::search::campaign::trend::{Past, Trend};
-use rashomon_harness::internal::search::campaign::triaged::{Identified, Triaged};
 use rashomon_harness::internal::text::figures::{count, many};
+use rashomon_search::campaign::minimised::MinimisedRun;
+use rashomon_search::campaign::summary::Kind;
+use rashomon_search::campaign::trend::{Past, Trend};
+use rashomon_search::campaign::triaged::{Identified, Triaged};
 
 use super::{headline, remarks};
 use crate::comparison::format_interval;

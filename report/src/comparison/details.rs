@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use rashomon_checker::internal::verdict::guarantees::Status;
-use rashomon_harness::internal::search::comparison::Comparison;
-use rashomon_harness::internal::search::comparison::hierarchy::GuaranteeSummary;
-use rashomon_harness::internal::search::comparison::summary::StoreSummary;
+use rashomon_search::comparison::Comparison;
+use rashomon_search::comparison::hierarchy::GuaranteeSummary;
+use rashomon_search::comparison::summary::StoreSummary;
 
 use super::figure::add_figures;
 use super::{

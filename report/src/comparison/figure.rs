@@ -1,15 +1,15 @@
 //! The figures of a comparison, which the terminal and the page share. Each has a value for all of a
 //! store's runs together, and a range over the single runs.
 
-use rashomon_harness::internal::results::statistics::Latency;
-use rashomon_harness::internal::search::comparison::Comparison;
-use rashomon_harness::internal::search::comparison::plan::Mode;
-use rashomon_harness::internal::search::comparison::summary::{Cost, RequestStats, StoreSummary};
-use rashomon_harness::internal::search::comparison::totals::Totals;
-use rashomon_harness::internal::search::comparison::tradeoff::percent;
-use rashomon_harness::internal::search::comparison::visibility::{Delay, Visibility};
-use rashomon_harness::internal::search::comparison::warnings::Figures;
+use rashomon_harness::internal::operation::statistics::Latency;
 use rashomon_harness::internal::text::figures::{count, span};
+use rashomon_search::comparison::Comparison;
+use rashomon_search::comparison::plan::Mode;
+use rashomon_search::comparison::summary::{Cost, RequestStats, StoreSummary};
+use rashomon_search::comparison::totals::Totals;
+use rashomon_search::comparison::tradeoff::percent;
+use rashomon_search::comparison::visibility::{Delay, Visibility};
+use rashomon_search::comparison::warnings::Figures;
 
 use super::{
     NO_FIGURE, WORKLOAD_MARK, has_partition_sides, marked, store_row, was_staleness_measured,

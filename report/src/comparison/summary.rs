@@ -1,13 +1,13 @@
 //! The one-screen summary of a comparison: a table with one row per store, and its legend.
 
 use rashomon_checker::internal::verdict::guarantees::Status;
-use rashomon_harness::internal::search::comparison::Comparison;
-use rashomon_harness::internal::search::comparison::plan::{Mode, SharedPlan};
-use rashomon_harness::internal::search::comparison::summary::StoreSummary;
-use rashomon_harness::internal::search::comparison::visibility::Visibility;
-use rashomon_harness::internal::search::comparison::warnings::Figures;
 use rashomon_harness::internal::text::figures::many;
 use rashomon_nemesis::{FaultKind, FaultPlan};
+use rashomon_search::comparison::Comparison;
+use rashomon_search::comparison::plan::{Mode, SharedPlan};
+use rashomon_search::comparison::summary::StoreSummary;
+use rashomon_search::comparison::visibility::Visibility;
+use rashomon_search::comparison::warnings::Figures;
 
 use super::figure::{Figure, RANGE_NOTE, Value};
 use super::{
@@ -256,11 +256,11 @@ fn list_unmet_unclaimed_guarantees(store: &StoreSummary) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use rashomon_checker::verdict::Guarantees;
-    use rashomon_harness::internal::search::comparison::Comparison;
-    use rashomon_harness::internal::search::comparison::plan::{Mode, SharedPlan};
-    use rashomon_harness::internal::search::comparison::summary::{Candidate, StoreSummary};
     use rashomon_harness::plan::WorkloadName;
     use rashomon_harness::system::Profile;
+    use rashomon_search::comparison::Comparison;
+    use rashomon_search::comparison::plan::{Mode, SharedPlan};
+    use rashomon_search::comparison::summary::{Candidate, StoreSummary};
 
     use super::*;
 

@@ -3,9 +3,9 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use rashomon_harness::internal::plan::store_name::as_given;
+use rashomon_harness::internal::directory::store_name::as_given;
 use rashomon_harness::internal::run_files::transcript::Server;
-use rashomon_harness::internal::search::hunt::summary::SuspectedBug;
+use rashomon_search::hunt::summary::SuspectedBug;
 
 use super::Example;
 use super::page::Page;

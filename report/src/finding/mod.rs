@@ -23,10 +23,10 @@ mod timeline;
 use rashomon_checker::internal::common::text::quote;
 use rashomon_harness::internal::run_files::inputs::{self, NeededBinary};
 use rashomon_harness::internal::run_files::transcript::Server;
-use rashomon_harness::internal::search::hunt::summary::SuspectedBug;
 use rashomon_harness::internal::text::figures::many;
 use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
+use rashomon_search::hunt::summary::SuspectedBug;
 
 use page::Page;
 use timeline::Timeline;

@@ -3,11 +3,12 @@
 use rashomon_checker::VerdictKind;
 use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 use rashomon_harness::internal::judge::signature::Signature;
-use rashomon_harness::internal::judge::violation::{MAJORITY_STALLED, TERM_WENT_BACK};
-use rashomon_harness::internal::search::hunt::summary::SuspectedBug;
+use rashomon_harness::internal::judge::violation::TERM_WENT_BACK;
+use rashomon_harness::internal::results::recovery::MAJORITY_STALLED;
 use rashomon_harness::internal::text::figures::many;
 use rashomon_harness::internal::workload::commands::names_property;
 use rashomon_harness::results::Results;
+use rashomon_search::hunt::summary::SuspectedBug;
 
 use super::Example;
 use super::logs::Logs;

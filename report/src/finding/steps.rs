@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use rashomon_checker::internal::common::sort;
-use rashomon_harness::internal::run::fault_log::FaultSpan;
-use rashomon_harness::internal::search::hunt::summary::SuspectedBug;
+use rashomon_harness::internal::events::fault_log::FaultSpan;
 use rashomon_harness::internal::text::figures::{count, many, span};
 use rashomon_harness::internal::workload::commands::Commands;
 use rashomon_harness::plan::WorkloadName;
+use rashomon_search::hunt::summary::SuspectedBug;
 
 use super::page::Page;
 use super::{Example, environment, time};

@@ -2,13 +2,13 @@ use std::fs;
 
 use rashomon_checker::history::Format;
 use rashomon_checker::internal::history::read::read_bytes;
+use rashomon_harness::internal::events::fault_log::FaultSpan;
 use rashomon_harness::internal::judge::check::{Scope, judge_events};
-use rashomon_harness::internal::run::fault_log::FaultSpan;
-use rashomon_harness::internal::run::observation::Observation;
-use rashomon_harness::internal::run::recovery::Recovery;
-use rashomon_harness::internal::search::hunt::summary::SuspectedBug;
+use rashomon_harness::internal::notes::observation::Observation;
+use rashomon_harness::internal::results::recovery::Recovery;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::run::run_dir::RunDir;
+use rashomon_search::hunt::summary::SuspectedBug;
 use serde_json::{Value, json};
 
 use super::page::hide_secrets;

@@ -8,10 +8,11 @@ use rashomon_checker::internal::verdict::check::self_checked::SELF_CHECKED;
 use rashomon_checker::internal::verdict::counterexample::OperationLine;
 use rashomon_checker::internal::verdict::finding::Finding;
 use rashomon_checker::internal::verdict::guarantees::{LINEARIZABLE, OrderConstraint, Row, Status};
-use rashomon_harness::internal::judge::violation::MAJORITY_STALLED;
-use rashomon_harness::internal::results::note::{Note, NoteKind};
-use rashomon_harness::internal::results::statistics::{Coverage, FunctionSummary};
-use rashomon_harness::internal::run::fault_log::FaultSpan;
+use rashomon_harness::internal::events::fault_log::FaultSpan;
+use rashomon_harness::internal::notes::note::{Note, NoteKind};
+use rashomon_harness::internal::operation::statistics::FunctionSummary;
+use rashomon_harness::internal::results::recovery::MAJORITY_STALLED;
+use rashomon_harness::internal::results::statistics::Coverage;
 use rashomon_harness::internal::text::figures::{count, instant, many, span};
 use rashomon_harness::results::Results;
 

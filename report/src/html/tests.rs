@@ -13,11 +13,12 @@ use rashomon_checker::internal::verdict::counterexample::{
 };
 use rashomon_checker::internal::verdict::guarantees::{LINEARIZABLE, OrderConstraint, Row, Status};
 use rashomon_checker::verdict::Guarantees;
+use rashomon_harness::internal::events::fault_log::{FaultSpan, LeaderChange};
+use rashomon_harness::internal::notes::note::Note;
+use rashomon_harness::internal::operation::statistics::{FunctionSummary, Latency};
 use rashomon_harness::internal::results::messages::{DeliveryStatus, MessageLine};
-use rashomon_harness::internal::results::note::Note;
-use rashomon_harness::internal::results::statistics::{Coverage, FunctionSummary, Latency};
-use rashomon_harness::internal::run::fault_log::{FaultSpan, LeaderChange};
-use rashomon_harness::internal::run::recovery::Recovery;
+use rashomon_harness::internal::results::recovery::Recovery;
+use rashomon_harness::internal::results::statistics::Coverage;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::results::Results;
 use rashomon_nemesis::FaultPlan;

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use rashomon_harness::internal::plan::store_name::as_given;
-use rashomon_harness::internal::search::hunt::coverage::drills::ActivityCounts;
-use rashomon_harness::internal::search::hunt::search_space::Choices;
-use rashomon_harness::internal::search::hunt::search_space::omission::Omission;
-use rashomon_harness::internal::search::hunt::summary::{Covered, PointCounts};
+use rashomon_harness::internal::directory::store_name::as_given;
 use rashomon_harness::internal::text::figures::{count, many};
+use rashomon_search::hunt::coverage::drills::ActivityCounts;
+use rashomon_search::hunt::search_space::Choices;
+use rashomon_search::hunt::search_space::omission::Omission;
+use rashomon_search::hunt::summary::{Covered, PointCounts};
 
 use crate::document::table::{Column, Table};
 use crate::document::text::Text;

@@ -5,8 +5,8 @@
 use std::fmt::Write;
 
 use rashomon_checker::internal::common::sort;
-use rashomon_harness::internal::search::hunt::summary::SuspectedBug;
 use rashomon_harness::internal::text::figures::many;
+use rashomon_search::hunt::summary::SuspectedBug;
 
 use super::elapsed;
 use crate::document::escape::escape_html;

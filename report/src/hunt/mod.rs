@@ -6,8 +6,8 @@ mod discoveries;
 mod tests;
 pub mod view;
 
-use rashomon_harness::internal::search::hunt::summary::Summary;
 use rashomon_harness::internal::text::figures::many;
+use rashomon_search::hunt::summary::Summary;
 
 /// Says what the hunt found.
 fn headline(summary: &Summary) -> String {

@@ -1,6 +1,6 @@
 //! Tests of a hunt's page and of the wording that it shares with the terminal.
 
-use rashomon_harness::internal::search::hunt::summary::Summary;
+use rashomon_search::hunt::summary::Summary;
 use serde_json::{Value, json};
 
 use super::coverage::coverage_rows;

@@ -3,10 +3,10 @@
 use std::path::{Path, PathBuf};
 
 use rashomon_harness::internal::judge::signature::Signature;
-use rashomon_harness::internal::search::campaign::plan::Shard;
-use rashomon_harness::internal::search::hunt::state::Reproduction;
-use rashomon_harness::internal::search::hunt::summary::{Summary, SuspectedBug, WeaknessSeen};
 use rashomon_harness::internal::text::figures::many;
+use rashomon_search::campaign::plan::Shard;
+use rashomon_search::hunt::state::Reproduction;
+use rashomon_search::hunt::summary::{Summary, SuspectedBug, WeaknessSeen};
 
 use super::coverage::{brief_rows, coverage_rows};
 use super::{discoveries, elapsed, headline, reproduction_rate};

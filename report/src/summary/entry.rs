@@ -1,6 +1,6 @@
 //! A kind of violation or a note in a summary.
 
-use rashomon_harness::internal::search::campaign::trend::Trend;
+use rashomon_search::campaign::trend::Trend;
 
 use super::fact::Fact;
 

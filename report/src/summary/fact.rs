@@ -4,8 +4,8 @@
 use std::path::{Path, PathBuf};
 
 use rashomon_checker::internal::common::text::quote;
-use rashomon_harness::internal::search::triage::associations::{Association, Factor};
 use rashomon_harness::internal::text::figures::{count, many};
+use rashomon_search::triage::associations::{Association, Factor};
 
 use super::entry::REPORT_FILE;
 use crate::document::text::Text;

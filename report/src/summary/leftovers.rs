@@ -4,8 +4,8 @@
 use std::path::{Path, PathBuf};
 use std::slice;
 
-use rashomon_harness::internal::search::triage::waived::{FatalLine, WaivedFinding};
 use rashomon_harness::internal::text::figures::many;
+use rashomon_search::triage::waived::{FatalLine, WaivedFinding};
 
 use super::entry::Entry;
 use super::fact::Fact;

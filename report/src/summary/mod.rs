@@ -30,9 +30,9 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use rashomon_checker::VerdictKind;
-use rashomon_harness::internal::search::campaign::summary::Counts;
-use rashomon_harness::internal::search::campaign::tally::Tally;
-use rashomon_harness::internal::search::triage::record::Ending;
+use rashomon_search::campaign::summary::Counts;
+use rashomon_search::campaign::tally::Tally;
+use rashomon_search::triage::record::Ending;
 
 use crate::document::look::{Detail, Look};
 use crate::document::terminal::to_plain_text;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use rashomon_harness::internal::search::campaign::summary::Row;
 use rashomon_harness::internal::text::figures::count;
+use rashomon_search::campaign::summary::Row;
 
 use crate::document::Block;
 use crate::document::table::{Column, Table};

@@ -4,10 +4,10 @@
 use std::path::{Path, PathBuf};
 
 use rashomon_checker::VerdictKind;
-use rashomon_harness::internal::search::triage::record::Ending;
 use rashomon_harness::internal::text::figures::count;
 use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
+use rashomon_search::triage::record::Ending;
 
 use super::entry::{Entry, REPORT_FILE};
 use super::fact::{Fact, Value};

@@ -1,9 +1,9 @@
 //! Counts the runs for the verdict line, and describes those that have no verdict or a warning.
 
-use rashomon_harness::internal::search::campaign::summary::{Counts, Example, InconclusiveRuns};
-use rashomon_harness::internal::search::campaign::tally::{Tally, Tested};
-use rashomon_harness::internal::search::triage::record::Ending;
 use rashomon_harness::internal::text::figures::{count, many};
+use rashomon_search::campaign::summary::{Counts, Example, InconclusiveRuns};
+use rashomon_search::campaign::tally::{Tally, Tested};
+use rashomon_search::triage::record::Ending;
 
 use super::entry::Entry;
 use super::fact::Fact;

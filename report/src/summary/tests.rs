@@ -1,8 +1,8 @@
 //! Tests of the order and the length of a summary's parts.
 
-use rashomon_harness::internal::search::campaign::summary::Counts;
-use rashomon_harness::internal::search::campaign::tally::Tally;
-use rashomon_harness::internal::search::triage::record::Ending;
+use rashomon_search::campaign::summary::Counts;
+use rashomon_search::campaign::tally::Tally;
+use rashomon_search::triage::record::Ending;
 use serde_json::json;
 
 use super::*;

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use rashomon_checker::VerdictKind;
 use rashomon_checker::internal::verdict::guarantees::{self, Status};
-use rashomon_harness::internal::results::note::{Note, NoteKind};
+use rashomon_harness::internal::events::fault_log::MemoryUse;
+use rashomon_harness::internal::notes::note::{Note, NoteKind};
 use rashomon_harness::internal::results::statistics::Coverage;
-use rashomon_harness::internal::run::fault_log::MemoryUse;
 use rashomon_harness::internal::text::figures::size;
 use rashomon_harness::results::Results;
 
@@ -239,7 +239,7 @@ fn fault_and_election_rows(coverage: &Coverage, workload_time: Duration, noun: &
 
 #[cfg(test)]
 mod tests {
-    use rashomon_harness::internal::run::fault_log::FaultSpan;
+    use rashomon_harness::internal::events::fault_log::FaultSpan;
 
     use super::*;
     use crate::document::terminal::to_plain_text;

@@ -12,10 +12,10 @@ use rashomon_checker::internal::history::read::read_bytes;
 use rashomon_checker::internal::verdict::finding::{Finding, FindingKind, Findings};
 use rashomon_checker::internal::verdict::guarantees;
 use rashomon_checker::verdict::Guarantees;
+use rashomon_harness::internal::events::fault_log::FaultSpan;
 use rashomon_harness::internal::judge::check::{Scope, judge_events};
-use rashomon_harness::internal::run::fault_log::FaultSpan;
-use rashomon_harness::internal::run::observation::Observation;
-use rashomon_harness::internal::run::recovery::Recovery;
+use rashomon_harness::internal::notes::observation::Observation;
+use rashomon_harness::internal::results::recovery::Recovery;
 use rashomon_harness::plan::Plan;
 use rashomon_nemesis::FaultPlan;
 

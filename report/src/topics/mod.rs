@@ -18,7 +18,7 @@ use rashomon_checker::internal::transactions::level::Order;
 use rashomon_checker::verdict::Level;
 use rashomon_harness::internal::judge::cause::suspects;
 use rashomon_harness::internal::judge::signature::Signature;
-use rashomon_harness::internal::search::comparison::anomalies::kind::AnomalyKind;
+use rashomon_search::comparison::anomalies::kind::AnomalyKind;
 
 /// A term and its definition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -15,8 +15,8 @@ use rashomon_checker::internal::verdict::finding::FindingKind;
 use rashomon_checker::verdict::Level;
 use rashomon_harness::internal::judge::cause::suspects;
 use rashomon_harness::internal::judge::signature::Signature;
-use rashomon_harness::internal::search::triage::known::KnownIssues;
 use rashomon_nemesis::{FaultKind, FileFault, Shutdown};
+use rashomon_search::triage::known::KnownIssues;
 
 use super::*;
 

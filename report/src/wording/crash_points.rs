@@ -2,8 +2,8 @@
 //! shown with a violation.
 
 use rashomon_checker::internal::verdict::counterexample::OperationLine;
+use rashomon_harness::internal::events::fault_log::FaultSpan;
 use rashomon_harness::internal::results::statistics::Coverage;
-use rashomon_harness::internal::run::fault_log::FaultSpan;
 
 /// Returns the last `count` crash points that nodes reached before the counterexample ended, in
 /// time order and with their call stacks. `proof` holds the counterexample's operations. If it is

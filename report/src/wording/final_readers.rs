@@ -1,7 +1,7 @@
 //! Names the clients that perform the final reads after their nodes.
 
 use rashomon_checker::internal::verdict::counterexample::Counterexample as Finding;
-use rashomon_harness::internal::run::node_names::NodeNames;
+use rashomon_harness::internal::events::node_names::NodeNames;
 
 /// Rewrites `sentence` about `finding` so that it refers to final readers by their nodes.
 pub(crate) fn named(finding: &Finding, sentence: &str) -> String {

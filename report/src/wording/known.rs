@@ -1,6 +1,6 @@
 //! Formats the known issues of a single run, and the entries that would match its violations.
 
-use rashomon_harness::internal::search::triage::waived::Leftovers;
+use rashomon_search::triage::waived::Leftovers;
 
 use crate::document::terminal::to_plain_text;
 use crate::document::{Block, Row};

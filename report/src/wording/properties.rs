@@ -1,11 +1,11 @@
 //! The table of properties, which are assertions and commands, in the form that a run and a hunt share.
 
 use rashomon_checker::internal::verdict::check::self_checked::SELF_CHECKED;
-use rashomon_harness::internal::search::hunt::coverage::properties::PropertyRuns;
 use rashomon_harness::internal::text::figures::count;
 use rashomon_harness::internal::workload::commands::properties::{
     Properties, Property, PropertyKind, PropertyStatus,
 };
+use rashomon_search::hunt::coverage::properties::PropertyRuns;
 
 use crate::document::Block;
 use crate::document::table::{Column, Table};

@@ -9,14 +9,14 @@ use std::time::Duration;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use rashomon_harness::internal::plan::streams::{Stream, stream};
-use rashomon_harness::internal::search::hunt::walk::simulated::SimulatedRun;
-use rashomon_harness::internal::search::triage::record::Cell;
 use rashomon_harness::internal::workload::script::Script;
 use rashomon_harness::system::Profile;
 use rashomon_nemesis::Schedule;
 use rashomon_nemesis::internal::language::directive::Directive;
 use rashomon_nemesis::internal::language::schedule::line::ScheduleLine;
 use rashomon_nemesis::internal::language::wait::{Event, Wait};
+use rashomon_search::hunt::walk::simulated::SimulatedRun;
+use rashomon_search::triage::record::Cell;
 use rashomon_stores::internal::raft::settings::Election;
 
 use crate::faults::random_faults::RandomFault;

@@ -10,7 +10,7 @@ use rashomon_checker::internal::linearizability;
 use rashomon_checker::internal::linearizability::verdict::Verdict;
 use rashomon_checker::internal::model::built_in::Model;
 use rashomon_checker::{History, Options};
-use rashomon_harness::internal::run::entry::Entry;
+use rashomon_harness::internal::operation::entry::Entry;
 
 use super::Failure;
 use super::executor::JoinHandle;

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rashomon_checker::consistency::Clocks;
-use rashomon_harness::internal::judge::cause::Statement;
-use rashomon_harness::internal::results::note::{Note, NoteKind};
-use rashomon_harness::internal::search::triage::measures::Measures;
+use rashomon_harness::internal::notes::note::{Note, NoteKind};
+use rashomon_harness::internal::results::cause::Statement;
+use rashomon_search::triage::measures::Measures;
 
 use crate::scenario::Scenario;
 use crate::scenario::environment::Environment;

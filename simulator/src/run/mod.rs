@@ -1,4 +1,4 @@
-//! Drives a run in virtual time: [`Run`](rashomon_harness::internal::run::machine::Run) makes the decisions, and the
+//! Drives a run in virtual time: [`Run`](rashomon_harness::internal::coordinator::machine::Run) makes the decisions, and the
 //! [`World`] executes them.
 //!
 //! As in a live run, the workload runs under faults, the faults are healed, and recovery is
@@ -13,21 +13,23 @@ use std::sync::Arc;
 use rashomon_builtin::agree::{agree, member, progress_hash};
 use rashomon_builtin::settings::progress_timeout;
 use rashomon_checker::internal::history::event::Event;
+use rashomon_harness::internal::coordinator::clients::Worker;
+use rashomon_harness::internal::coordinator::effects::{Alarm, Effect, Input, Query};
+use rashomon_harness::internal::coordinator::machine;
+use rashomon_harness::internal::coordinator::machine::Verbosity;
+use rashomon_harness::internal::coordinator::probe::log::ProbeLog;
+use rashomon_harness::internal::events::fault_log;
+use rashomon_harness::internal::operation::entry::Entry;
+use rashomon_harness::internal::operation::entry::nanoseconds;
+use rashomon_harness::internal::results::obstacle::Obstacle;
+use rashomon_harness::internal::results::recovery::Recovery;
 use rashomon_harness::internal::retry::{Next, RETRY_DELAY};
-use rashomon_harness::internal::run::clients::Worker;
-use rashomon_harness::internal::run::effects::{Alarm, Effect, Input, Query};
-use rashomon_harness::internal::run::entry::Entry;
-use rashomon_harness::internal::run::fault_log;
-use rashomon_harness::internal::run::machine::{self, Verbosity, nanoseconds};
-use rashomon_harness::internal::run::orders::{Member, Reply, Task};
-use rashomon_harness::internal::run::probe::log::ProbeLog;
-use rashomon_harness::internal::run::recovery::Recovery;
-use rashomon_harness::internal::search::triage::simulation::Breach;
 use rashomon_harness::internal::system::cluster_state::Membership;
-use rashomon_harness::internal::system::obstacle::Obstacle;
+use rashomon_harness::internal::system::membership::{Member, Reply, Task};
 use rashomon_harness::operation::{Answer, Operation};
 use rashomon_harness::system::{Applied, Ended, Leader, Profile, Unsettled};
 use rashomon_nemesis::{Action, Node, Shutdown};
+use rashomon_search::triage::simulation::Breach;
 use rashomon_stores::replica::{Admin, NodeId, Refusal, Replica, Request, RequestId, Status};
 use rashomon_stores::witness::{InvariantChecker, InvariantViolation, NoInvariants};
 

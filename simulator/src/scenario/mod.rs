@@ -19,7 +19,6 @@ use rashomon_checker::verdict::Guarantees;
 use rashomon_harness::internal::migrate::FormatNumber;
 use rashomon_harness::internal::plan::streams::{Stream, stream};
 use rashomon_harness::internal::run_files::version;
-use rashomon_harness::internal::search::comparison::plan::WARM_UP;
 use rashomon_harness::internal::workload::script::Script;
 use rashomon_harness::plan::{Plan, WorkloadName};
 use rashomon_harness::system::Profile;
@@ -27,6 +26,7 @@ use rashomon_nemesis::internal::language::fault::UnknownNode;
 use rashomon_nemesis::internal::language::syntax::TextDuration;
 use rashomon_nemesis::internal::random::swarm::Mixture;
 use rashomon_nemesis::{FaultKind, FaultPlan, Schedule};
+use rashomon_search::comparison::plan::WARM_UP;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::faults::random_faults::RandomFault;

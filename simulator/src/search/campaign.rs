@@ -1,10 +1,10 @@
-//! Simulates the runs of a [campaign](rashomon_harness::internal::search::campaign), which keeps evidence of each.
+//! Simulates the runs of a [campaign](rashomon_search::campaign), which keeps evidence of each.
 
 use std::collections::BTreeMap;
 
 use rashomon_checker::History;
-use rashomon_harness::internal::search::triage::evidence::Evidence;
-use rashomon_harness::internal::search::triage::simulation::Simulation;
+use rashomon_search::triage::evidence::Evidence;
+use rashomon_search::triage::simulation::Simulation;
 
 use super::checkpoints::{Checkpoints, Times};
 use crate::scenario::Scenario;

@@ -11,10 +11,10 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use rashomon_checker::internal::common::sort::by_key;
-use rashomon_harness::internal::run::machine::nanoseconds;
-use rashomon_harness::internal::search::triage::simulation::Breach;
+use rashomon_harness::internal::operation::entry::nanoseconds;
 use rashomon_harness::internal::workload::script::Script;
 use rashomon_nemesis::Schedule;
+use rashomon_search::triage::simulation::Breach;
 
 use crate::faults::churn;
 use crate::scenario::Scenario;

@@ -12,12 +12,12 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use rashomon_checker::VerdictKind;
 use rashomon_checker::internal::verdict::guarantees::{self, Row};
+use rashomon_harness::internal::events::fault_log::CRASH;
 use rashomon_harness::internal::judge::signature::Signature;
-use rashomon_harness::internal::run::fault_log::CRASH;
-use rashomon_harness::internal::search::campaign::survey::Survey;
-use rashomon_harness::internal::search::pool;
-use rashomon_harness::internal::search::triage::evidence::Line;
-use rashomon_harness::internal::search::triage::record::{Cell, Record};
+use rashomon_search::campaign::survey::Survey;
+use rashomon_search::pool;
+use rashomon_search::triage::evidence::Line;
+use rashomon_search::triage::record::{Cell, Record};
 use serde::{Deserialize, Serialize};
 
 use super::checkpoints::Times;

@@ -1,4 +1,4 @@
-//! Simulates the runs of a [hunt](rashomon_harness::internal::search::hunt) of a built-in store.
+//! Simulates the runs of a [hunt](rashomon_search::hunt) of a built-in store.
 //!
 //! A hunt sees only what it would see of another program: the history, the nodes' status and their
 //! crashes. Invariants are not checked, and the environment has no faults of its own.

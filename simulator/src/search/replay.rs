@@ -10,9 +10,9 @@ use std::path::Path;
 
 use rashomon_checker::VerdictKind;
 use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
+use rashomon_harness::internal::events::fault_log::BACKGROUND_IDS;
 use rashomon_harness::internal::judge::signature::Signature;
 use rashomon_harness::internal::migrate;
-use rashomon_harness::internal::run::fault_log::BACKGROUND_IDS;
 use rashomon_harness::internal::run_files::version;
 use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;

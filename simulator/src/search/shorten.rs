@@ -8,12 +8,12 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use rashomon_harness::internal::search::triage::evidence::Evidence;
 use rashomon_nemesis::internal::language::fault::Fault;
 use rashomon_nemesis::internal::language::nodes::Pick;
 use rashomon_nemesis::internal::language::schedule::Step;
 use rashomon_nemesis::internal::language::syntax::TextDuration;
 use rashomon_nemesis::{FaultKind, Node, Schedule};
+use rashomon_search::triage::evidence::Evidence;
 
 use super::checkpoints::Times;
 use super::edits::{

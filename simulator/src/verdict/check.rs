@@ -3,11 +3,11 @@
 use rashomon_checker::VerdictKind;
 use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 use rashomon_checker::internal::verdict::outcomes::Outcomes;
-use rashomon_harness::internal::judge::cause::Cause;
 use rashomon_harness::internal::judge::check::{Scope, judge_events};
-use rashomon_harness::internal::live_run::own_program::own_program_command;
+use rashomon_harness::internal::notes::note::{Note, NoteKind};
 use rashomon_harness::internal::plan::streams::{Stream, stream};
-use rashomon_harness::internal::results::note::{Note, NoteKind};
+use rashomon_harness::internal::results::cause::Cause;
+use rashomon_harness::internal::run::own_program::own_program_command;
 use rashomon_harness::internal::workload::script::Script;
 use rashomon_harness::plan::Plan;
 

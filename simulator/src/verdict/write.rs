@@ -10,9 +10,9 @@ use std::time::SystemTime;
 use rashomon_checker::internal::history::event::Event;
 use rashomon_checker::internal::history::formats::jsonl;
 use rashomon_checker::internal::verdict::finding::FindingKind;
+use rashomon_harness::internal::events::fault_log;
 use rashomon_harness::internal::plan::file::PlanFile;
 use rashomon_harness::internal::results::messages::MessageLine;
-use rashomon_harness::internal::run::fault_log;
 use rashomon_harness::run::run_dir::RunDir;
 
 use super::{CheckedRun, SeedError};

@@ -9,8 +9,8 @@ use rashomon_builtin::request::{history_value, key, request};
 use rashomon_builtin::transactions;
 use rashomon_checker::history::Value;
 use rashomon_harness::embedded::Attempt;
+use rashomon_harness::internal::coordinator::clients::Worker;
 use rashomon_harness::internal::retry::{Next, RetryState};
-use rashomon_harness::internal::run::clients::Worker;
 use rashomon_harness::operation::Operation;
 use rashomon_nemesis::Node;
 use rashomon_stores::internal::kv::context::Context;
@@ -222,7 +222,7 @@ fn classify_output(output: Output, spec: &Operation) -> Attempt {
 
 #[cfg(test)]
 mod tests {
-    use rashomon_harness::internal::run::clients::Worker;
+    use rashomon_harness::internal::coordinator::clients::Worker;
     use rashomon_harness::operation::Outcome;
     use rashomon_nemesis::Node;
     use rashomon_stores::kv::Command;

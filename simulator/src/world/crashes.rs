@@ -1,6 +1,7 @@
 //! Records the crashes that no step of the schedule asked for.
 
-use rashomon_harness::internal::run::fault_log::{self, BACKGROUND_IDS, CRASH};
+use rashomon_harness::internal::events::fault_log;
+use rashomon_harness::internal::events::fault_log::{BACKGROUND_IDS, CRASH};
 use rashomon_harness::internal::text::figures::many;
 use rashomon_stores::replica::{NodeId, Replica};
 

@@ -26,9 +26,9 @@ use std::collections::VecDeque;
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
+use rashomon_harness::internal::operation::entry::Entry;
 use rashomon_harness::internal::plan::streams::{Stream, stream};
 use rashomon_harness::internal::results::messages::DeliveryStatus;
-use rashomon_harness::internal::run::entry::Entry;
 use rashomon_nemesis::{Grudge, LinkFault, Part};
 use rashomon_stores::internal::observe::Observer;
 use rashomon_stores::internal::replica::durability_gate::Gate;

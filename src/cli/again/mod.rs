@@ -11,8 +11,8 @@ use rashomon_campaign::internal::options::RecoveryTimeout;
 use rashomon_checker::consistency::Clocks;
 use rashomon_checker::internal::common::text::one_line;
 use rashomon_harness::internal::migrate;
-use rashomon_harness::internal::plan::capabilities::Capabilities;
 use rashomon_harness::internal::plan::file::{PlanFile, PlanFileError};
+use rashomon_harness::internal::planning::capabilities::Capabilities;
 use rashomon_harness::internal::run_files::inputs::restoring::{RestoreOptions, restore_with};
 use rashomon_harness::plan::WorkloadName;
 use rashomon_harness::results::Results;
@@ -180,7 +180,7 @@ fn require_selectable_store(run: &RunDir) -> Result<(), Box<dyn Error>> {
 fn was_simulated(run: &RunDir) -> bool {
     let results = || Results::read(run).ok().flatten();
     run.path().join(SCENARIO_FILE).is_file()
-        || results().is_some_and(|it| migrate::results::was_simulated(&it))
+        || results().is_some_and(|it| migrate::results::was_simulated(&it.reproduce))
 }
 
 /// Prints the commands or binaries that the run is about to execute, because the run directory may

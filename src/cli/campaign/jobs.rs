@@ -7,12 +7,12 @@ use rashomon_campaign::internal::runner::jobs::{
     ALL_FAULTS, Job, JobKind, NO_FAULTS, Rejected, SCHEDULE, build_live_run_plan,
     has_all_faults_by_default, name_of_faults, needs_disks, skip_rejected,
 };
-use rashomon_harness::internal::plan::request::Nemesis;
-use rashomon_harness::internal::search::campaign::log::Loaded;
-use rashomon_harness::internal::search::campaign::plan::Part;
-use rashomon_harness::internal::search::triage::record::Cell;
+use rashomon_harness::internal::planning::request::Nemesis;
 use rashomon_harness::plan::Plan;
 use rashomon_nemesis::FaultPlan;
+use rashomon_search::campaign::log::Loaded;
+use rashomon_search::campaign::plan::Part;
+use rashomon_search::triage::record::Cell;
 use rashomon_simulator::internal::faults::walk::WALK;
 
 use super::CampaignArguments;
@@ -191,7 +191,7 @@ fn pair_stores_with_bugs(
 #[cfg(test)]
 mod tests {
     use rashomon_campaign::internal::runner::jobs::Job;
-    use rashomon_harness::internal::search::campaign::plan::Part;
+    use rashomon_search::campaign::plan::Part;
 
     use super::*;
     use crate::cli::{Command, first_line, parse};

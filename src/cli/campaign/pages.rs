@@ -4,10 +4,10 @@ use std::path::{Path, PathBuf};
 
 use rashomon_campaign::internal::runner::page::{self, PAGE_FILE};
 use rashomon_campaign::internal::runner::stored::Stored;
-use rashomon_harness::internal::search::campaign::triaged::Triaged;
 use rashomon_report::internal::campaign::view::view;
 use rashomon_report::internal::summary::SummaryView;
 use rashomon_report::internal::summary::page::Stage;
+use rashomon_search::campaign::triaged::Triaged;
 
 /// Returns the stage at which the runs ended.
 pub(in crate::cli) fn last_stage(is_interrupted: bool) -> Stage {

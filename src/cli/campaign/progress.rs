@@ -7,12 +7,12 @@ use std::time::{Duration, Instant};
 
 use indicatif::ProgressBar;
 use rashomon_campaign::internal::runner::Observer;
-use rashomon_harness::internal::search::campaign::plan::{Part, Plan, Shard};
-use rashomon_harness::internal::search::campaign::summary::{Counts, Row};
-use rashomon_harness::internal::search::triage::record::{Cell, Ending, Record};
 use rashomon_harness::internal::text::figures::{count, many};
 use rashomon_harness::results::Results;
 use rashomon_report::internal::campaign::{short, table};
+use rashomon_search::campaign::plan::{Part, Plan, Shard};
+use rashomon_search::campaign::summary::{Counts, Row};
+use rashomon_search::triage::record::{Cell, Ending, Record};
 
 use crate::cli::for_display;
 use crate::cli::shared::live_run::print_new_warnings;

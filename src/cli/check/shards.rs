@@ -11,7 +11,7 @@ use rashomon_checker::Spec;
 use rashomon_checker::history::Share;
 use rashomon_checker::internal::verdict::check::requests::complete_merged;
 use rashomon_harness::internal::migrate::{self, Upgrade};
-use rashomon_harness::internal::search::campaign::plan::Shard;
+use rashomon_search::campaign::plan::Shard;
 use serde::{Deserialize, Serialize};
 
 use super::arguments::SpecArguments;
@@ -143,7 +143,7 @@ mod tests {
     use rand::{RngExt, SeedableRng};
     use rand_chacha::ChaCha8Rng;
     use rashomon_checker::VerdictKind;
-    use rashomon_harness::internal::search::campaign::plan::Shard;
+    use rashomon_search::campaign::plan::Shard;
 
     use super::*;
     use crate::cli::{Command, parse};

@@ -15,11 +15,11 @@ use rashomon_checker::internal::common::text::quote;
 use rashomon_checker::internal::history::error::Problem;
 use rashomon_checker::internal::history::read::LoadError;
 use rashomon_checker::internal::verdict::check::etcd_report::etcd_report_files;
-use rashomon_harness::internal::search::campaign::log::Loaded;
 use rashomon_harness::internal::workload::commands;
 use rashomon_harness::internal::workload::commands::executions::Executions;
 use rashomon_harness::internal::workload::commands::properties::Properties;
 use rashomon_harness::run::run_dir::RunDir;
+use rashomon_search::campaign::log::Loaded;
 use rashomon_stores::internal::observe::trace::Event;
 use serde::Serialize;
 

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use clap::error::{ContextKind, ErrorKind};
 use clap::{Arg, Command, CommandFactory, value_parser};
-use rashomon_harness::internal::plan::request::Nemesis;
+use rashomon_harness::internal::planning::request::Nemesis;
 use rashomon_systems::internal::registry;
 
 use crate::cli::{Arguments, parse_arguments};

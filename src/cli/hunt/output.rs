@@ -6,12 +6,12 @@ use std::path::{Path, PathBuf};
 use rashomon_campaign::internal::output::{FINDING_HEADER, OutputKind};
 use rashomon_campaign::internal::runner::reported::find_run;
 use rashomon_campaign::internal::runner::stored::Stored;
-use rashomon_harness::internal::search::campaign::summary;
-use rashomon_harness::internal::search::hunt::summary::Summary;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_report::internal::finding;
 use rashomon_report::internal::summary::entry::BUG_REPORT_FILE;
 use rashomon_report::internal::summary::page::Stage;
+use rashomon_search::campaign::summary;
+use rashomon_search::hunt::summary::Summary;
 
 use crate::cli::campaign::output::{print_view, save_entries};
 use crate::cli::campaign::{pages, write_junit};

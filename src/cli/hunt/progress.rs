@@ -1,12 +1,12 @@
 //! Prints the progress and the warnings of a hunt.
 
 use rashomon_campaign::internal::runner::Observer;
-use rashomon_harness::internal::search::hunt::scheduler::executor::Progress;
-use rashomon_harness::internal::search::triage::record::Cell;
 use rashomon_harness::internal::text::figures::many;
 use rashomon_harness::results::Results;
 use rashomon_report::internal::campaign::short;
 use rashomon_report::internal::hunt::{elapsed, reproduction_rate};
+use rashomon_search::hunt::scheduler::executor::Progress;
+use rashomon_search::triage::record::Cell;
 
 use super::format_summary::format_progress;
 use crate::cli::shared::live_run::print_new_warnings;

@@ -9,11 +9,11 @@ use rashomon_campaign::internal::runner::Failure;
 use rashomon_campaign::internal::runner::executor::CampaignExecutor;
 use rashomon_campaign::internal::runner::limits::CampaignLimits;
 use rashomon_harness::internal::judge::signature::Signature;
-use rashomon_harness::internal::search::hunt::scheduler::minimiser;
-use rashomon_harness::internal::search::triage::known::KnownIssues;
 use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_report::internal::hunt::elapsed;
+use rashomon_search::hunt::scheduler::minimiser;
+use rashomon_search::triage::known::KnownIssues;
 
 use super::format_summary;
 use super::progress::HuntProgress;

@@ -14,7 +14,7 @@ use clap::{ArgAction, Args, Subcommand};
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 use rashomon_campaign::internal::options::{RecoveryTimeout, parse_rate, parse_seed};
-use rashomon_harness::internal::plan::request::{Nemesis, Request, random_seed};
+use rashomon_harness::internal::planning::request::{Nemesis, Request, random_seed};
 use rashomon_harness::internal::workload::script::Script;
 use rashomon_harness::plan::Plan;
 use rashomon_nemesis::internal::language::duration::parse_duration;

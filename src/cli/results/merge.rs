@@ -8,13 +8,13 @@ use rashomon_campaign::internal::runner::page::{APPLIED_ISSUES_FILE, render_page
 use rashomon_campaign::internal::runner::reported::{applied_issues, common_directory};
 use rashomon_campaign::internal::runner::stored::Stored;
 use rashomon_checker::internal::common::text::quote;
-use rashomon_harness::internal::search::campaign::earlier_runs::EarlierRuns;
-use rashomon_harness::internal::search::campaign::log::{Loaded, LogError};
-use rashomon_harness::internal::search::campaign::plan::Shard;
-use rashomon_harness::internal::search::campaign::summary::Summary;
-use rashomon_harness::internal::search::triage::record::Ending;
 use rashomon_report::internal::summary::SummaryView;
 use rashomon_report::internal::summary::page::Stage;
+use rashomon_search::campaign::earlier_runs::EarlierRuns;
+use rashomon_search::campaign::log::{Loaded, LogError};
+use rashomon_search::campaign::plan::Shard;
+use rashomon_search::campaign::summary::Summary;
+use rashomon_search::triage::record::Ending;
 
 use crate::cli::campaign::{Place, SummaryOptions, pages};
 use crate::cli::hunt::output::{report_hunt, write_findings};

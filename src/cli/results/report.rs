@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use rashomon_campaign::internal::runner::page::PAGE_FILE;
 use rashomon_checker::internal::common::text::one_line;
-use rashomon_harness::internal::search::campaign::log::Loaded;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_report::internal::document::look::Detail;
 use rashomon_report::internal::{comparison, html};
+use rashomon_search::campaign::log::Loaded;
 
 use super::merge::{self, MergedPage};
 use super::page_file::PageFile;

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use rashomon_checker::internal::common::text::quote;
-use rashomon_harness::internal::plan::request;
+use rashomon_harness::internal::planning::request;
 use rashomon_harness::internal::workload::commands::outages::Outages;
 use rashomon_harness::internal::workload::commands::template::find_template;
 use rashomon_harness::internal::workload::commands::{self, Commands};

@@ -6,7 +6,7 @@ use rashomon_builtin::settings::parse_store;
 use rashomon_campaign::internal::options::Expectation;
 use rashomon_campaign::internal::runner::Failure;
 use rashomon_checker::verdict::Guarantees;
-use rashomon_harness::internal::plan::request::{Nemesis, Request};
+use rashomon_harness::internal::planning::request::{Nemesis, Request};
 use rashomon_harness::plan::WorkloadName;
 use rashomon_harness::system::System;
 use rashomon_stores::internal::catalogue::Store;

@@ -2,9 +2,9 @@
 //! open.
 
 use rashomon_campaign::internal::runner::Failure;
-use rashomon_harness::internal::plan::capabilities::Capabilities;
 use rashomon_harness::internal::plan::client_flags::ClientFlags;
-use rashomon_harness::internal::plan::request::{Nemesis, Request, check_schedule};
+use rashomon_harness::internal::planning::capabilities::Capabilities;
+use rashomon_harness::internal::planning::request::{Nemesis, Request, check_schedule};
 use rashomon_nemesis::{FaultKind, FaultKinds, FaultPlan};
 use rashomon_simulator::Settings;
 use rashomon_simulator::internal::faults::walk::WALK;

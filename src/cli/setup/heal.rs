@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use rashomon_harness::internal::directory::run_dir::runs_needing_cleanup;
 use rashomon_harness::internal::run_files::redaction::credentials;
-use rashomon_harness::internal::run_files::run_dir::runs_needing_cleanup;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_nemesis::internal::os::journal::heal::{HealError, heal_with};
 

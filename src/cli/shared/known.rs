@@ -4,15 +4,15 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use rashomon_campaign::internal::runner::records::record_with_verdict;
-use rashomon_harness::internal::search::triage::evidence::{Evidence, Line};
-use rashomon_harness::internal::search::triage::groups;
-use rashomon_harness::internal::search::triage::known::KnownIssues;
-use rashomon_harness::internal::search::triage::record::{Cell, Ending};
-use rashomon_harness::internal::search::triage::waived::Leftovers;
 use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_report::internal::document::look::Detail;
 use rashomon_report::internal::wording::known as report;
+use rashomon_search::triage::evidence::{Evidence, Line};
+use rashomon_search::triage::groups;
+use rashomon_search::triage::known::KnownIssues;
+use rashomon_search::triage::record::{Cell, Ending};
+use rashomon_search::triage::waived::Leftovers;
 
 use crate::cli::look;
 

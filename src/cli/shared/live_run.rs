@@ -8,10 +8,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use clap::Args;
-use rashomon_harness::internal::live_run::live::Tally;
-use rashomon_harness::internal::plan::store_name::as_given;
-use rashomon_harness::internal::results::note::{Note, NoteKind};
-use rashomon_harness::internal::search::triage::record::Ending;
+use rashomon_harness::internal::directory::store_name::as_given;
+use rashomon_harness::internal::notes::note::{Note, NoteKind};
+use rashomon_harness::internal::run::live::Tally;
 use rashomon_harness::judge::Judged;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::results::Results;
@@ -21,6 +20,7 @@ use rashomon_harness::system::System;
 use rashomon_nemesis::internal::os::shortage::Shortage;
 use rashomon_report::internal::terminal::run_summary::format_run;
 use rashomon_report::save;
+use rashomon_search::triage::record::Ending;
 
 use super::known::KnownOption;
 use super::progress::Progress;
@@ -60,7 +60,7 @@ pub(crate) fn execute_plan(
     adjust: impl FnOnce(Runner<'_>) -> Runner<'_>,
 ) -> Exit {
     heal::clean_up_earlier_runs(&output.out);
-    let prepared = RunDir::create_for(plan, &output.out).map_err(|error| {
+    let prepared = plan.create_directory(&output.out).map_err(|error| {
         let out = output.out.display();
         format!("cannot create a run directory in {out}: {error}; choose another with --out").into()
     });

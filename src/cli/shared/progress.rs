@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressStyle};
-use rashomon_harness::internal::live_run::live::{Tally, Watcher};
+use rashomon_harness::internal::run::live::{Tally, Watcher};
 use rashomon_harness::internal::text::figures::many;
 use rashomon_harness::internal::workload::commands::Commands;
 use rashomon_harness::plan::Plan;

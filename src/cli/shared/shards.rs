@@ -9,11 +9,11 @@ use std::{fmt, fs};
 use rashomon_campaign::internal::output::OutputKind;
 use rashomon_checker::internal::common::sort;
 use rashomon_checker::internal::verdict::finding::Finding;
+use rashomon_harness::internal::directory::run_dir::create_output_directory;
 use rashomon_harness::internal::migrate::{self, Upgrade};
-use rashomon_harness::internal::run_files::run_dir::create_output_directory;
 use rashomon_harness::internal::run_files::version::Versioned;
-use rashomon_harness::internal::search::campaign::plan::Shard;
 use rashomon_harness::internal::text::text_file;
+use rashomon_search::campaign::plan::Shard;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 

@@ -5,7 +5,7 @@ use std::str::FromStr;
 use std::sync::{Arc, OnceLock};
 use std::{env, fmt, io};
 
-use rashomon_harness::internal::plan::request;
+use rashomon_harness::internal::planning::request;
 use rashomon_harness::internal::text::text_file::is_toml;
 use rashomon_harness::system::{Profile, System, Unsuitable};
 use rashomon_stores::internal::catalogue::Store;
@@ -141,7 +141,7 @@ impl FromStr for SelectedStore {
 mod tests {
     use std::time::Duration;
 
-    use rashomon_harness::internal::plan::request::{Request, check_schedule};
+    use rashomon_harness::internal::planning::request::{Request, check_schedule};
     use rashomon_systems::internal::registry;
 
     use super::*;

@@ -7,9 +7,9 @@ use std::time::SystemTime;
 
 use rashomon_checker::VerdictKind;
 use rashomon_harness::internal::migrate::{self, Upgrade};
-use rashomon_harness::internal::search::campaign::plan::Shard;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_report::internal::summary::SummaryView;
+use rashomon_search::campaign::plan::Shard;
 use rashomon_simulator::Settings;
 use serde::{Deserialize, Serialize};
 

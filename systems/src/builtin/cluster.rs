@@ -15,11 +15,10 @@ use std::time::{Duration, Instant};
 use rashomon_builtin::agree::{agree, member};
 use rashomon_builtin::settings::{ProtocolSettings, progress_timeout};
 use rashomon_checker::internal::verdict::finding::Finding;
-use rashomon_harness::internal::run::final_readers::FINAL_READERS;
-use rashomon_harness::internal::run::orders::{Member, Reply, Task};
-use rashomon_harness::internal::system::cluster_state::Membership;
-use rashomon_harness::internal::system::cluster_state::Survivors;
+use rashomon_harness::internal::events::final_readers::FINAL_READERS;
+use rashomon_harness::internal::system::cluster_state::{Membership, Survivors};
 use rashomon_harness::internal::system::command_environment::CommandEnvironment;
+use rashomon_harness::internal::system::membership::{Member, Reply, Task};
 use rashomon_harness::plan::Plan;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{

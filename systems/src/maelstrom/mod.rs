@@ -40,14 +40,14 @@ use std::time::{Duration, Instant};
 use rashomon_checker::internal::common::text::quote;
 use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 use rashomon_checker::verdict::Guarantees;
-use rashomon_harness::internal::plan::capabilities::Hosting;
+use rashomon_harness::internal::events::final_readers::FINAL_READERS;
+use rashomon_harness::internal::notes::note::Note;
 use rashomon_harness::internal::plan::models::ConsistencyModel;
-use rashomon_harness::internal::results::note::Note;
+use rashomon_harness::internal::results::obstacle::Obstacle;
 use rashomon_harness::internal::results::remarks::Remarks;
-use rashomon_harness::internal::run::final_readers::FINAL_READERS;
 use rashomon_harness::internal::run_files::inputs::Inputs;
 use rashomon_harness::internal::system::cluster_state::Ending;
-use rashomon_harness::internal::system::obstacle::Obstacle;
+use rashomon_harness::internal::system::properties::Hosting;
 use rashomon_harness::internal::workload::Generator;
 use rashomon_harness::internal::workload::key_pool::KeyOptions;
 use rashomon_harness::internal::workload::maelstrom::generator as maelstrom_generator;
@@ -528,7 +528,7 @@ impl Cluster for MaelstromCluster {
     }
 
     fn generator(&self, plan: &Plan) -> Option<Box<dyn Generator>> {
-        Some(maelstrom_generator(plan, self.keys))
+        Some(maelstrom_generator(plan.workload, plan.concurrency / plan.nodes.max(1), self.keys))
     }
 
     fn node_names(&self) -> Vec<String> {

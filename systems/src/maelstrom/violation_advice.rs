@@ -13,7 +13,7 @@ use rashomon_checker::internal::verdict::finding::FindingKind;
 use rashomon_checker::internal::verdict::guarantees::{Row, Status};
 use rashomon_checker::internal::verdict::input::detect::ModelChoice;
 use rashomon_checker::{History, Options, Spec, VerdictKind};
-use rashomon_harness::internal::judge::cause::{Cause, Statement, Suspect};
+use rashomon_harness::internal::results::cause::{Cause, Statement, Suspect};
 use rashomon_harness::judge::Judged;
 use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;

@@ -27,14 +27,14 @@ use std::time::{Duration, Instant};
 use rashomon_checker::internal::verdict::finding::FindingKind;
 use rashomon_harness::internal::client::status::NotServing;
 use rashomon_harness::internal::client::{DatabaseApi, Endpoint, Endpoints};
-use rashomon_harness::internal::plan::capabilities::{Hosting, MissingOperation};
-use rashomon_harness::internal::results::note::Note;
+use rashomon_harness::internal::directory::store_name::NAME_SETTING;
+use rashomon_harness::internal::notes::note::Note;
 use rashomon_harness::internal::results::remarks::Remarks;
 use rashomon_harness::internal::run_files::inputs::saving::files_below;
 use rashomon_harness::internal::run_files::inputs::{self, Inputs};
 use rashomon_harness::internal::run_files::redaction::{credentials, redact};
-use rashomon_harness::internal::system::properties::ClaimSource;
-use rashomon_harness::internal::system::properties::Properties;
+use rashomon_harness::internal::system::missing_operation::MissingOperation;
+use rashomon_harness::internal::system::properties::{ClaimSource, Hosting, Properties};
 use rashomon_harness::internal::system::variation::Variation;
 use rashomon_harness::internal::text::text_file::{self, is_toml};
 use rashomon_harness::internal::workload::commands::Commands;
@@ -139,11 +139,10 @@ impl StoreFileDefinition {
         // Discard a `name=` setting, because the store file defines the name. Remove it before
         // parsing the other settings: an unquoted `client=` command extends to the end of the text,
         // and would swallow it.
-        let named =
-            settings.rsplit_once(Plan::NAME_SETTING).filter(|(_, name)| !name.contains(','));
+        let named = settings.rsplit_once(NAME_SETTING).filter(|(_, name)| !name.contains(','));
         let mut settings =
             format::settings::read(named.map_or(settings, |(rest, _)| rest.trim_end_matches(',')))?;
-        let name_setting = Plan::NAME_SETTING.trim_end_matches('=');
+        let name_setting = NAME_SETTING.trim_end_matches('=');
         settings.retain(|(name, _)| name != name_setting);
         let file_text = text_file::read(Path::new(path)).unwrap_or_default();
         for (name, value) in &mut settings {

@@ -5,9 +5,9 @@ use std::thread;
 use std::time::Duration;
 
 use rashomon_campaign::internal::runner::stored::Stored;
-use rashomon_harness::internal::search::campaign::log::Loaded;
-use rashomon_harness::internal::search::campaign::plan::Shard;
 use rashomon_report::internal::campaign::triaged_text;
+use rashomon_search::campaign::log::Loaded;
+use rashomon_search::campaign::plan::Shard;
 use serde_json::Value;
 
 use crate::support::{CommandOutput, TestDir};

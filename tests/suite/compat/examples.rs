@@ -1,7 +1,7 @@
 //! The store files among each release's examples still load. `examples/RELEASE` has those that
 //! the release added or changed.
 
-use rashomon_harness::internal::plan::request::Request;
+use rashomon_harness::internal::planning::request::Request;
 use rashomon_systems::internal::registry;
 
 use super::{assert_no_failures, data, files_below};

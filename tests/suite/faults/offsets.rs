@@ -5,7 +5,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
 use rashomon_checker::internal::history::read::read_file;
-use rashomon_harness::internal::run::fault_log::faults;
+use rashomon_harness::internal::events::fault_log::faults;
 use rashomon_nemesis::internal::language::fault::crash_point::{CrashPoint, SeenPoint};
 
 use crate::support::{CommandOutput, Need, TestDir};

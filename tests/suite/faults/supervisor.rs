@@ -2,7 +2,7 @@
 //! lines.
 
 use rashomon_checker::internal::history::read::read_file;
-use rashomon_harness::internal::run::crash_points::hits_in;
+use rashomon_harness::internal::events::crash_points::hits_in;
 use rashomon_nemesis::internal::language::fault::crash_point::SeenPoint;
 
 use crate::support::{CommandOutput, TestDir};

@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::Command;
 
-use rashomon_harness::internal::search::campaign::log::Loaded;
+use rashomon_search::campaign::log::Loaded;
 
 use crate::support::{CommandOutput, Need, TestDir};
 

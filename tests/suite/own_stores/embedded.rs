@@ -12,7 +12,7 @@ use rashomon_checker::VerdictKind;
 use rashomon_checker::history::Value;
 use rashomon_harness::embedded::{Attempt, Embedded, InProcess, Setup, StartError};
 use rashomon_harness::internal::judge::check::judge;
-use rashomon_harness::internal::live_run::live::run_to_end;
+use rashomon_harness::internal::run::live::run_to_end;
 use rashomon_harness::operation::Operation;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::results::Results;

@@ -10,7 +10,7 @@ use std::time::SystemTime;
 use rashomon_harness::internal::run_files::inputs::restoring::{
     RestoreOptions, restore, restore_with,
 };
-use rashomon_harness::internal::run_files::inputs::saving::{save, save_and_warn};
+use rashomon_harness::internal::run_files::inputs::saving::save;
 use rashomon_harness::internal::run_files::inputs::{Restored, needed_binaries};
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_systems::internal::registry::find;
@@ -31,7 +31,7 @@ fn save_inputs(store: &str, runs: &Path) -> RunDir {
     let run = RunDir::create(runs, "run", SystemTime::now()).unwrap();
     // A plan marks the directory as a run's, whose files are not part of the project.
     fs::write(run.plan(), "").unwrap();
-    save(&*find(store).unwrap(), &run).unwrap();
+    save(&find(store).unwrap().inputs(), &run).unwrap();
     run
 }
 
@@ -303,7 +303,7 @@ fn listed_files_are_saved_whatever_their_name_or_else_there_is_a_message() {
 
         fs::write(&store, format!("start = 'true'\nfiles = [{entries}]")).unwrap();
         let run = RunDir::create(&dir.path().join("runs"), "run", SystemTime::now()).unwrap();
-        let warning = save_and_warn(&*find(&store).unwrap(), &run).unwrap();
+        let warning = save(&find(&store).unwrap().inputs(), &run).unwrap();
         let named = warning.as_ref().and_then(|it| it.split_once("with ")?.1.split(';').next());
         assert_eq!(named, unsaved, "{warning:?}");
         assert!(!run.path().join("inputs/files/sub/keyfile").exists());

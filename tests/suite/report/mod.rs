@@ -16,10 +16,10 @@ use rashomon_checker::internal::model::built_in::Model;
 use rashomon_checker::internal::verdict::counterexample::Counterexample as Finding;
 use rashomon_checker::verdict::Guarantees;
 use rashomon_checker::{History, VerdictKind};
-use rashomon_harness::internal::judge::cause::{Cause, Statement};
+use rashomon_harness::internal::events::fault_log::{FaultSpan, LeaderChange};
+use rashomon_harness::internal::results::cause::{Cause, Statement};
+use rashomon_harness::internal::results::recovery::Recovery;
 use rashomon_harness::internal::results::statistics::Coverage;
-use rashomon_harness::internal::run::fault_log::{FaultSpan, LeaderChange};
-use rashomon_harness::internal::run::recovery::Recovery;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::results::Results;
 use rashomon_nemesis::FaultPlan;
@@ -97,7 +97,9 @@ at 1s cut leader | rest
         why: explanation.sentence().to_owned(),
         model: model.to_string(),
         finding: Some(Finding::of(&history, &explanation)),
+        unchecked_refusals: 0,
         cause: Some(Cause {
+            behind: None,
             because: vec![Statement {
                 text: format!("n1{text} answered: it was cut off since 1.00 s."),
                 nodes: vec![format!("n1{text}")],

@@ -2,9 +2,9 @@
 
 use std::fs;
 
-use rashomon_harness::internal::results::note::{Note, NoteKind};
-use rashomon_harness::internal::search::triage::evidence::Evidence;
+use rashomon_harness::internal::notes::note::{Note, NoteKind};
 use rashomon_harness::results::Results;
+use rashomon_search::triage::evidence::Evidence;
 use serde_json::Value;
 
 use crate::support::{CommandOutput, TestDir};

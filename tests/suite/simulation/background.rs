@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::time::Duration;
 
-use rashomon_harness::internal::results::note::NoteKind;
-use rashomon_harness::internal::run::fault_log::{FaultSpan, Injected};
+use rashomon_harness::internal::events::fault_log::{FaultSpan, Injected};
+use rashomon_harness::internal::notes::note::NoteKind;
 use rashomon_harness::plan::WorkloadName;
 use rashomon_nemesis::Action;
 use rashomon_simulator::internal::output::recorded::RecordOptions;

@@ -9,7 +9,7 @@ use super::*;
 use crate::client::connection::Connection;
 use crate::client::retrying::SessionUse;
 use crate::client::{ClusterHandle, DatabaseApi, Endpoint, Endpoints, SharedMembership};
-use crate::run::recovery::Recovery;
+use crate::results::recovery::Recovery;
 use crate::system::{BoxFuture, SystemError};
 
 /// A cluster with one character per node: `L` leads, `f` follows, `b` is behind, `e` has no leader,

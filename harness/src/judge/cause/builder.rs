@@ -18,11 +18,12 @@ use super::later_reads::{LaterReads, MissedWrite, is_delete};
 use super::nodes::AffectedComponent;
 use super::suspects::{self, BuiltIn, ViolationFacts};
 use super::timeline::{ActiveFault, ClusterTimeline, Interval, Restart};
-use super::{Case, Cause, Statement, reads_by_lease};
+use super::{Case, reads_by_lease};
+use crate::events::fault_log::LeaderChange;
+use crate::events::jepsen;
 use crate::operation::functions::is_read;
 use crate::operation::transaction::TRANSACTION;
-use crate::run::fault_log::LeaderChange;
-use crate::run::jepsen;
+use crate::results::cause::{Cause, Statement};
 use crate::text::figures::many;
 
 /// Maximum number of faults reported per node.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use rashomon_nemesis::{Action, NodeFault};
 
-use crate::run::fault_log::{FaultSpan, Impact, Injected};
+use crate::events::fault_log::{FaultSpan, Impact, Injected};
 
 /// A time since the start of the run and the clock's offset at that time, both in nanoseconds. The
 /// offset is negative if the clock was behind.

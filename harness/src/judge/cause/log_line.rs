@@ -2,12 +2,12 @@
 
 use rashomon_checker::internal::common::text::truncate_after;
 
-use super::{Cause, Statement};
+use crate::directory::run_dir::RunDir;
 use crate::logs::ranking::{RunTimes, rank_lines};
+use crate::results::cause::{Cause, Statement};
 use crate::results::statistics::Coverage;
 use crate::run_files::logs;
 use crate::run_files::redaction::redact;
-use crate::run_files::run_dir::RunDir;
 
 /// Maximum number of bytes of the log that are searched.
 const MAX_LOG_BYTES: u64 = 4 << 20;

@@ -6,8 +6,8 @@ use rashomon_nemesis::{Action, LinkFault, Node, NodeFault};
 use serde::Serialize;
 
 use super::formatting::join_with_and;
-use crate::run::fault_log::{FaultSpan, Impact, Injected};
-use crate::run::node_names::NodeNames;
+use crate::events::fault_log::{FaultSpan, Impact, Injected};
+use crate::events::node_names::NodeNames;
 
 /// The externally visible state of a node under a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]

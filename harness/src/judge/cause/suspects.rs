@@ -6,8 +6,9 @@
 
 use std::borrow::Cow;
 
+use super::MAX_SUSPECTS;
 use super::conflict::Symptom;
-use super::{MAX_SUSPECTS, Suspect};
+use crate::results::cause::Suspect;
 
 /// A built-in store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

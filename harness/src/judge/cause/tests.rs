@@ -473,8 +473,8 @@ fn lease_reads_are_detected_only_from_the_setting() {
 
 #[test]
 fn naming_the_nodes_changes_only_the_names_in_a_diagnosis() {
-    use crate::run::entry::Entry;
-    use crate::run::node_names::NodeNames;
+    use crate::events::node_names::NodeNames;
+    use crate::operation::entry::Entry;
 
     let faults = [
         "cut n2 | n1, n3",

@@ -8,9 +8,9 @@ use rashomon_nemesis::{Action, Node, NodeFault, Shutdown};
 
 use super::formatting::format_time;
 use super::nodes::{AffectedComponent, EffectKind, FaultEffect, effect_on_node};
+use crate::events::fault_log::{BIT_ROT, FaultSpan, Injected, LeaderChange};
+use crate::notes::observation::Observation;
 use crate::results::statistics::Coverage;
-use crate::run::fault_log::{BIT_ROT, FaultSpan, Injected, LeaderChange};
-use crate::run::observation::Observation;
 
 /// A time interval, in nanoseconds since the start of the run.
 #[derive(Clone, Copy, Debug)]

@@ -84,7 +84,7 @@ pub(crate) fn find_panic(log: &str) -> Option<Vec<String>> {
 }
 
 /// Returns whether `line`, on its own, reports a fatal error or a runtime error.
-pub(crate) fn is_fatal_line(line: &str) -> bool {
+pub fn is_fatal_line(line: &str) -> bool {
     let line = shorten(line);
     match Shape::of(line) {
         None => false,

@@ -50,13 +50,13 @@ pub(super) fn sha256(path: &Path) -> io::Result<String> {
 }
 
 /// Returns the first 64 bits of the SHA-256 of `bytes`, in hexadecimal.
-pub(crate) fn short_checksum(bytes: &[u8]) -> String {
+pub fn short_checksum(bytes: &[u8]) -> String {
     Sha256::digest(bytes)[..8].iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// Identifies this build of Rashomon by its version and the start of its binary. That holds the sizes
 /// of its segments and the linker's checksum of them, so the rest need not be read.
-pub(crate) fn own_checksum() -> &'static str {
+pub fn own_checksum() -> &'static str {
     static CHECKSUM: LazyLock<String> = LazyLock::new(|| {
         let (file, mut start) = (std::env::current_exe().and_then(File::open), Vec::new());
         let _ = file.and_then(|file| file.take(64 << 10).read_to_end(&mut start));

@@ -9,7 +9,7 @@ use super::checksum::{sha256, short_checksum};
 use super::project::Commit;
 use super::saving::read_without_credentials;
 use super::{INPUTS_DIR, MANIFEST, canonical_directory, path_error, split_path};
-use crate::run_files::run_dir::is_output_directory;
+use crate::directory::run_dir::is_output_directory;
 
 /// The record of a run's inputs. All paths except [`SavedFile::name`] are absolute.
 #[derive(Debug, Serialize, Deserialize)]

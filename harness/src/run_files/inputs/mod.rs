@@ -15,7 +15,7 @@
 //! | `restoring` | the settings and warnings of a repeated run |
 //! | `workspace` | a directory of the saved files, which stands in for a missing project |
 
-pub(crate) mod checksum;
+pub mod checksum;
 mod manifest;
 pub(crate) mod project;
 pub mod restoring;
@@ -29,14 +29,11 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::run_dir::RunDir;
-use crate::system::System;
-use crate::workload::name::WorkloadName;
+use crate::directory::run_dir::{RunDir, WORKSPACES_DIR};
 use checksum::sha256;
 use manifest::SavedInputs;
 use project::{ProjectFiles, has_source_extension};
 use saving::{Selection, is_installed};
-use workspace::WORKSPACES_DIR;
 
 const INPUTS_DIR: &str = "inputs";
 const MANIFEST: &str = "manifest.json";
@@ -45,12 +42,12 @@ const FILES_DIR: &str = "files";
 /// The name of the checksum of the project's source files. Messages say that it has "changed".
 const PROJECT_SOURCE: &str = "the project's source";
 
-/// The files and binaries that a [`System`] depends on.
+/// The files and binaries that a system depends on.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Inputs {
     /// Paths of the files to copy, written exactly as they appear in the system's
-    /// [name](System::name).
+    /// name.
     pub files: Vec<PathBuf>,
     /// The binaries, scripts and other files that the system's commands name. Only scripts are
     /// copied. A name without a directory is looked up in `PATH`.
@@ -75,13 +72,6 @@ pub struct Inputs {
 }
 
 impl Inputs {
-    /// Returns the inputs of `system`, and those of the `workloads` that it does not define.
-    pub(crate) fn of(system: &dyn System, workloads: &[WorkloadName]) -> Self {
-        let mut inputs = system.inputs();
-        workloads.iter().filter_map(|it| it.commands()).for_each(|it| it.add_inputs(&mut inputs));
-        inputs
-    }
-
     /// Returns the canonical directory of the project.
     fn project_directory(&self) -> PathBuf {
         canonical_directory(self.project.as_deref().unwrap_or(Path::new(".")))
@@ -102,7 +92,7 @@ impl Inputs {
 
     /// Returns the checksums that a run records, under names that do not depend on the machine. Also
     /// returns whether they seem to cover all that is tested.
-    pub(crate) fn checksums(&self) -> (BTreeMap<String, String>, bool) {
+    pub fn checksums(&self) -> (BTreeMap<String, String>, bool) {
         // A file with a secret has no checksum. Each run reports an error here.
         _ = self.hide_secrets();
         let (project, runs_in_project) = (self.project_directory(), self.runs_in_project());

@@ -11,7 +11,7 @@ use rashomon_checker::internal::common::sort;
 use serde::{Deserialize, Serialize};
 
 use super::checksum::{sha256, short_checksum};
-use crate::run_files::run_dir::is_output_directory;
+use crate::directory::run_dir::is_output_directory;
 use crate::text::text_file;
 
 /// Maximum number of files and directories that are listed. Those nearest the top come first.

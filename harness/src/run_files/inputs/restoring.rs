@@ -11,8 +11,8 @@ use super::manifest::{Program, SavedInputs};
 use super::project::ProjectFiles;
 use super::workspace::Workspace;
 use super::{Restored, find_in_path, path_error};
+use crate::directory::run_dir::RunDir;
 use crate::run_files::redaction::credentials::withhold_from_file;
-use crate::run_files::run_dir::RunDir;
 use crate::text::text_file;
 
 /// The choices of someone who repeats a run.

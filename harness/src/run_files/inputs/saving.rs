@@ -12,10 +12,9 @@ use super::{
     FILES_DIR, INPUTS_DIR, Inputs, MANIFEST, canonical_directory, find_in_path, original_directory,
     path_error, split_path,
 };
+use crate::directory::run_dir::{RunDir, is_output_directory};
 use crate::run_files::redaction::credentials::copy_without_credentials;
 use crate::run_files::redaction::files::is_secret_file;
-use crate::run_files::run_dir::{RunDir, is_output_directory};
-use crate::system::System;
 use crate::text::text_file;
 
 /// Maximum size of a copied script or other named file, in bytes.
@@ -35,27 +34,15 @@ const SYSTEM_DIRECTORIES: [&str; 11] =
 /// The first bytes of ELF and Mach-O binaries.
 const BINARY_MAGIC: [&[u8]; 3] = [b"\x7fELF", b"\xcf\xfa\xed\xfe", b"\xca\xfe\xba\xbe"];
 
-/// Copies the store file and configuration of `system` into `directory`, with the scripts that
+/// Copies the store file and configuration among `inputs` into `directory`, with the scripts that
 /// they name. Records the project's version and the checksums of other files. Writes nothing for a
-/// system without inputs, such as a built-in store.
+/// system without inputs, such as a built-in store. Returns a warning if a limit kept files from being
+/// copied.
 ///
 /// # Errors
 /// Fails if a file cannot be copied. An unreadable binary or script is skipped, because the run
 /// gives a better error for it.
-pub fn save(system: &dyn System, directory: &RunDir) -> io::Result<()> {
-    save_and_warn(system, directory).map(drop)
-}
-
-/// Like [`save`]. Returns a warning if a limit kept files from being copied.
-///
-/// # Errors
-/// See [`save`].
-pub fn save_and_warn(system: &dyn System, directory: &RunDir) -> io::Result<Option<String>> {
-    save_inputs(&system.inputs(), directory)
-}
-
-/// Like [`save_and_warn`], for `inputs` that may include those of the workload.
-pub(crate) fn save_inputs(inputs: &Inputs, directory: &RunDir) -> io::Result<Option<String>> {
+pub fn save(inputs: &Inputs, directory: &RunDir) -> io::Result<Option<String>> {
     if *inputs == Inputs::default() {
         return Ok(None);
     }

@@ -15,11 +15,9 @@ use rashomon_checker::internal::common::sort;
 use super::manifest::{Program, SavedInputs};
 use super::saving::{is_installed, name_of_copy};
 use super::{FILES_DIR, path_error};
+use crate::directory::run_dir::WORKSPACES_DIR;
+use crate::directory::run_dir::is_output_directory;
 use crate::migrate;
-use crate::run_files::run_dir::is_output_directory;
-
-/// The subdirectory that holds the workspaces.
-pub(crate) const WORKSPACES_DIR: &str = ".unpacked";
 
 /// A directory with a run's saved files.
 pub(super) struct Workspace {

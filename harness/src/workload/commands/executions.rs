@@ -13,9 +13,9 @@ use serde::{Deserialize, Serialize};
 use super::output::{Output, shortened};
 use super::test_output::{FAILED_TEST, lines_by_test};
 use super::test_results::{FailedTest, TestFailure, TestResults};
-use crate::run::machine::nanoseconds;
+use crate::directory::run_dir::RunDir;
+use crate::operation::entry::nanoseconds;
 use crate::run_files::redaction::redact;
-use crate::run_files::run_dir::RunDir;
 
 /// Number of executions that are kept of the start of a run, and again of its end.
 const KEPT_AT_EACH_END: usize = 5_000;
@@ -118,7 +118,7 @@ impl Executions {
     }
 
     /// Returns the violation whose finding is called `name`, and the execution that first showed it.
-    pub(crate) fn violation(&self, name: &str) -> Option<(&Execution, &ExecutionViolation)> {
+    pub fn violation(&self, name: &str) -> Option<(&Execution, &ExecutionViolation)> {
         self.executions.iter().find_map(|execution| {
             let mut violations = execution.violations.iter();
             Some((execution, violations.find(|violation| violation.name == name)?))
@@ -270,7 +270,7 @@ mod tests {
     use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 
     use super::*;
-    use crate::run_files::run_dir::RunDir;
+    use crate::directory::run_dir::RunDir;
 
     #[test]
     fn a_long_run_keeps_its_start_its_end_and_its_violations() {

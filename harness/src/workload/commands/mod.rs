@@ -108,7 +108,7 @@ impl Commands {
 
     /// Returns the default number of commands that run at a time. An ordinary test suite does not
     /// expect a second instance of itself.
-    pub(crate) fn default_concurrency(&self) -> u16 {
+    pub fn default_concurrency(&self) -> u16 {
         if matches!(self, Commands::Repeated(_)) { 1 } else { 4 }
     }
 

@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 
 use super::test_results::TestResults;
 use super::{FAILED_ASSERTION, FAILED_COMMAND};
-use crate::results::statistics::FunctionSummary;
-use crate::run_files::run_dir::RunDir;
+use crate::directory::run_dir::RunDir;
+use crate::operation::statistics::FunctionSummary;
 use crate::text::figures::{count, many};
 
 /// Maximum number of properties in one run.
@@ -39,7 +39,7 @@ pub enum PropertyKind {
 
 impl PropertyKind {
     /// Whether the property asks for a situation to occur, and so cannot fail.
-    pub(crate) fn is_goal(self) -> bool {
+    pub fn is_goal(self) -> bool {
         matches!(self, PropertyKind::Sometimes | PropertyKind::Reachable)
     }
 }

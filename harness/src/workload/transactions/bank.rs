@@ -14,7 +14,7 @@ use crate::operation::functions::transfer;
 use crate::workload::{Generator, Reads, Workload, nil};
 
 /// The `bank` workload.
-pub(crate) const WORKLOAD: Workload = Workload {
+pub const WORKLOAD: Workload = Workload {
     name: "bank",
     summary: "transfers between accounts, and reads of all balances",
     model: "bank(total=0, negative)",

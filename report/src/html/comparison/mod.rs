@@ -9,11 +9,11 @@ use std::path::Path;
 
 use rashomon_checker::VerdictKind;
 use rashomon_checker::internal::common::sort;
-use rashomon_harness::internal::search::comparison::Comparison;
-use rashomon_harness::internal::search::comparison::anomalies::AnomalyCount;
-use rashomon_harness::internal::search::comparison::hierarchy::Example;
-use rashomon_harness::internal::search::comparison::summary::StoreSummary;
 use rashomon_harness::internal::text::figures::many;
+use rashomon_search::comparison::Comparison;
+use rashomon_search::comparison::anomalies::AnomalyCount;
+use rashomon_search::comparison::hierarchy::Example;
+use rashomon_search::comparison::summary::StoreSummary;
 
 use super::counterexample::displayed_operations::{self, DisplayedOperation};
 use super::counterexample::{counterexample_svg, cycle};

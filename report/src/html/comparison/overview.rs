@@ -6,10 +6,10 @@ use std::fmt::Write;
 
 use rashomon_checker::internal::common::sort;
 use rashomon_checker::internal::common::text::truncate_with_ellipsis;
-use rashomon_harness::internal::search::comparison::Comparison;
-use rashomon_harness::internal::search::comparison::plan::Mode;
-use rashomon_harness::internal::search::comparison::summary::StoreSummary;
-use rashomon_harness::internal::search::comparison::warnings::Figures;
+use rashomon_search::comparison::Comparison;
+use rashomon_search::comparison::plan::Mode;
+use rashomon_search::comparison::summary::StoreSummary;
+use rashomon_search::comparison::warnings::Figures;
 
 use crate::comparison::figure::{Figure, RANGE_NOTE};
 use crate::comparison::{

@@ -5,9 +5,9 @@
 use std::collections::BTreeSet;
 use std::fmt::{self, Write};
 
-use rashomon_harness::internal::run::fault_log::FaultSpan;
-use rashomon_harness::internal::search::comparison::Comparison;
-use rashomon_harness::internal::search::comparison::summary::{StoreSummary, Timeline};
+use rashomon_harness::internal::events::fault_log::FaultSpan;
+use rashomon_search::comparison::Comparison;
+use rashomon_search::comparison::summary::{StoreSummary, Timeline};
 
 use crate::comparison::was_staleness_measured;
 use crate::document::escape::escape_html;

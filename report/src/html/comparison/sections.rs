@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 
 use rashomon_checker::internal::verdict::guarantees::Status;
-use rashomon_harness::internal::search::comparison::Comparison;
-use rashomon_harness::internal::search::comparison::anomalies::AnomalyCount;
-use rashomon_harness::internal::search::comparison::anomalies::kind::AnomalyKind;
-use rashomon_harness::internal::search::comparison::hierarchy::GuaranteeSummary;
-use rashomon_harness::internal::search::comparison::summary::StoreSummary;
-use rashomon_harness::internal::search::comparison::tradeoff::Choice;
-use rashomon_harness::internal::search::comparison::warnings::Figures;
 use rashomon_harness::internal::text::figures::{count, many};
+use rashomon_search::comparison::Comparison;
+use rashomon_search::comparison::anomalies::AnomalyCount;
+use rashomon_search::comparison::anomalies::kind::AnomalyKind;
+use rashomon_search::comparison::hierarchy::GuaranteeSummary;
+use rashomon_search::comparison::summary::StoreSummary;
+use rashomon_search::comparison::tradeoff::Choice;
+use rashomon_search::comparison::warnings::Figures;
 
 use crate::comparison::figure::add_figures;
 use crate::comparison::{

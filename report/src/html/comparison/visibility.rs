@@ -4,8 +4,8 @@
 
 use std::fmt::Write;
 
-use rashomon_harness::internal::search::comparison::summary::StoreSummary;
-use rashomon_harness::internal::search::comparison::visibility::{Step, Visibility};
+use rashomon_search::comparison::summary::StoreSummary;
+use rashomon_search::comparison::visibility::{Step, Visibility};
 
 use crate::comparison::{lag_notes, lag_resolution_ms};
 use crate::document::Block;

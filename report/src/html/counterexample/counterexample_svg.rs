@@ -6,8 +6,8 @@ use std::fmt::Write;
 use rashomon_checker::internal::common::sort;
 use rashomon_checker::internal::common::text::truncate_with_ellipsis;
 use rashomon_checker::internal::history::operation::Outcome;
+use rashomon_harness::internal::events::fault_log::{FaultSpan, LeaderChange};
 use rashomon_harness::internal::results::statistics::Coverage;
-use rashomon_harness::internal::run::fault_log::{FaultSpan, LeaderChange};
 use rashomon_harness::internal::text::figures;
 
 use super::displayed_operations::DisplayedOperation;

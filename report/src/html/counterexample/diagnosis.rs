@@ -3,7 +3,7 @@
 
 use std::fmt::Write;
 
-use rashomon_harness::internal::judge::cause::{Cause, Statement, Suspect};
+use rashomon_harness::internal::results::cause::{Cause, Statement, Suspect};
 
 use crate::document::escape::{escape_html, prose_html, with_code_spans};
 
@@ -76,7 +76,7 @@ fn find_node_name<'n>(sentence: &str, nodes: &'n [String]) -> Option<(usize, &'n
 
 #[cfg(test)]
 mod tests {
-    use rashomon_harness::internal::judge::cause::Statement;
+    use rashomon_harness::internal::results::cause::Statement;
 
     use super::*;
 

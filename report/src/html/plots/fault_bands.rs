@@ -2,7 +2,7 @@
 
 use std::fmt::{Display, Write};
 
-use rashomon_harness::internal::run::fault_log::FaultSpan;
+use rashomon_harness::internal::events::fault_log::FaultSpan;
 
 /// SVG fill patterns for the kinds of fault. The interactive timeline's JavaScript draws the same
 /// patterns.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt::Write;
 
 use rashomon_checker::internal::common::sort;
-use rashomon_harness::internal::run::fault_log::MemoryUse;
+use rashomon_harness::internal::events::fault_log::MemoryUse;
 use rashomon_harness::internal::text::figures;
 
 use super::axis::{self, LEFT_MARGIN, RIGHT_MARGIN, WIDTH};

@@ -1,7 +1,7 @@
 //! Turns the executions of the user's commands into bars of the timeline.
 
 use rashomon_checker::internal::history::operation::Outcome;
-use rashomon_harness::internal::run::final_readers::FINAL_READERS;
+use rashomon_harness::internal::events::final_readers::FINAL_READERS;
 use rashomon_harness::internal::text::figures::count;
 use rashomon_harness::internal::workload::commands::executions::{
     Execution, ExecutionOutcome, Executions,

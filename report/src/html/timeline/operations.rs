@@ -14,7 +14,7 @@ use rashomon_checker::internal::verdict::counterexample::{
     Counterexample as Finding, OperationLine,
 };
 use rashomon_checker::internal::verdict::guarantees::{LINEARIZABLE, Row, Status};
-use rashomon_harness::internal::results::note::Note;
+use rashomon_harness::internal::notes::note::Note;
 use rashomon_harness::internal::workload::commands::executions::Executions;
 use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;

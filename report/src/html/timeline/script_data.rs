@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rashomon_checker::internal::common::sort;
 use rashomon_checker::internal::verdict::counterexample::OperationLine;
+use rashomon_harness::internal::events::fault_log::{FaultSpan, LeaderChange};
+use rashomon_harness::internal::events::final_readers::FINAL_READERS;
 use rashomon_harness::internal::judge::cause::clocks::offsets;
 use rashomon_harness::internal::judge::cause::nodes::{Condition, affected_nodes};
-use rashomon_harness::internal::run::fault_log::{FaultSpan, LeaderChange};
-use rashomon_harness::internal::run::final_readers::FINAL_READERS;
 use rashomon_harness::results::Results;
 use rashomon_nemesis::Node;
 use serde::Serialize;

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
 use rashomon_checker::internal::common::sort;
-use rashomon_harness::internal::search::campaign::tally::Tested;
-use rashomon_harness::internal::search::triage::measures::Measures;
-use rashomon_harness::internal::search::triage::record::Ending;
 use rashomon_harness::internal::text::figures::{count, many};
 use rashomon_nemesis::FaultKind;
+use rashomon_search::campaign::tally::Tested;
+use rashomon_search::triage::measures::Measures;
+use rashomon_search::triage::record::Ending;
 
 use super::{Runs, Store};
 use crate::document::Block;

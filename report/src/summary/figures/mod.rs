@@ -17,12 +17,12 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Component, Path, PathBuf};
 
-use rashomon_harness::internal::search::campaign::plan::{Plan, Shard};
-use rashomon_harness::internal::search::hunt::is_hunt;
-use rashomon_harness::internal::search::triage::evidence::{Evidence, Line};
-use rashomon_harness::internal::search::triage::measures::Measures;
-use rashomon_harness::internal::search::triage::record::{Cell, Record};
 use rashomon_harness::internal::text::figures::{count, many};
+use rashomon_search::campaign::plan::{Plan, Shard};
+use rashomon_search::hunt::is_hunt;
+use rashomon_search::triage::evidence::{Evidence, Line};
+use rashomon_search::triage::measures::Measures;
+use rashomon_search::triage::record::{Cell, Record};
 
 use crate::document::Block;
 

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
 use rashomon_checker::internal::common::sort;
-use rashomon_harness::internal::search::triage::measures::Measures;
-use rashomon_harness::internal::search::triage::record::Ending;
 use rashomon_harness::internal::text::figures::span;
+use rashomon_search::triage::measures::Measures;
+use rashomon_search::triage::record::Ending;
 
 use super::{Place, Run, Runs, Store};
 use crate::document::Block;

@@ -7,10 +7,10 @@ use std::cmp::Reverse;
 use std::path::Path;
 
 use rashomon_checker::internal::common::sort;
-use rashomon_harness::internal::search::campaign::minimised::MinimisedRun;
-use rashomon_harness::internal::search::campaign::plan::Part;
-use rashomon_harness::internal::search::triage::record::{Ending, Record};
 use rashomon_harness::internal::text::figures::count;
+use rashomon_search::campaign::minimised::MinimisedRun;
+use rashomon_search::campaign::plan::Part;
+use rashomon_search::triage::record::{Ending, Record};
 use serde::Serialize;
 
 use super::performance::Performance;

@@ -2,12 +2,12 @@
 
 use std::path::Path;
 
-use rashomon_harness::internal::results::statistics::Latency;
-use rashomon_harness::internal::search::campaign::plan::{Part, Plan, Shard, Slot};
-use rashomon_harness::internal::search::campaign::summary::Summary;
-use rashomon_harness::internal::search::comparison::plan::Mode;
-use rashomon_harness::internal::search::triage::evidence::Line;
-use rashomon_harness::internal::search::triage::record::{Cell, Ending, Record};
+use rashomon_harness::internal::operation::statistics::Latency;
+use rashomon_search::campaign::plan::{Part, Plan, Shard, Slot};
+use rashomon_search::campaign::summary::Summary;
+use rashomon_search::comparison::plan::Mode;
+use rashomon_search::triage::evidence::Line;
+use rashomon_search::triage::record::{Cell, Ending, Record};
 use serde_json::{Value, json};
 
 use super::Runs;

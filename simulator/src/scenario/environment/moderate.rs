@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use rashomon_harness::internal::run::machine::nanoseconds;
+use rashomon_harness::internal::operation::entry::nanoseconds;
 
 use super::distributions::{Chance, Latency};
 use super::{Environment, MICROSECOND, MILLISECOND};

@@ -10,7 +10,7 @@ use std::time::Duration;
 use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::{Connected, Connection, HttpConnector};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use rashomon_harness::internal::live_run::live::with_causes;
+use rashomon_harness::internal::run::live::with_causes;
 use rashomon_harness::system::BoxFuture;
 use rashomon_nemesis::internal::os::shortage::Shortage;
 use reqwest::{Body, Request, Response};

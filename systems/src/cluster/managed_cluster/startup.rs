@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::process::ExitStatus;
 use std::time::{Duration, Instant};
 
-use rashomon_harness::internal::live_run::live::with_causes;
+use rashomon_harness::internal::run::live::with_causes;
 use rashomon_harness::system::{BoxFuture, Cluster, SystemError};
 use rashomon_nemesis::Node;
 use rashomon_nemesis::internal::language::fault::crash_point::Hit;

@@ -32,20 +32,19 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use rashomon_checker::internal::verdict::finding::Finding;
-use rashomon_harness::internal::system::obstacle::Obstacle;
+use rashomon_harness::internal::results::obstacle::Obstacle;
 use rashomon_harness::system::{Leader, Unsettled};
 use rashomon_nemesis::internal::inject::injector::outcome::Outcome;
 use rashomon_nemesis::{Action, FileFault, Node, Shutdown};
 
 use fault_conditions::{FaultCondition, FaultConditions};
-use restarts::{ExitCause, Outages};
-use rules::Rules;
-use watched_node::WatchedNode;
-
 #[cfg(target_os = "linux")]
 use refusals::describe_refusal;
 #[cfg(target_os = "linux")]
 use replicas::ReplicaProperties;
+use restarts::{ExitCause, Outages};
+use rules::Rules;
+use watched_node::WatchedNode;
 
 /// A fault that can destroy data which a node has acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

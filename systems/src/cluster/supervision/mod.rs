@@ -10,9 +10,9 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 use rashomon_harness::internal::judge::violation::FIRST_START;
-use rashomon_harness::internal::live_run::live::with_causes;
-use rashomon_harness::internal::results::note::{Note, NoteKind};
+use rashomon_harness::internal::notes::note::{Note, NoteKind};
 use rashomon_harness::internal::results::remarks::Remarks;
+use rashomon_harness::internal::run::live::with_causes;
 use rashomon_harness::internal::run_files::redaction;
 use rashomon_harness::internal::system::command_environment::ContactCounter;
 use rashomon_harness::plan::Plan;

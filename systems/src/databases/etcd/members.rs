@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use std::{fs, io};
 
 use rashomon_harness::internal::client::{DatabaseApi, Endpoint, Endpoints};
-use rashomon_harness::internal::run::orders::{Reply, Task};
+use rashomon_harness::internal::system::membership::{Reply, Task};
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_nemesis::Node;
 use rashomon_nemesis::internal::os::process::Launch;

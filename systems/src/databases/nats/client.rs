@@ -21,7 +21,7 @@ use rashomon_checker::history::Value;
 use rashomon_harness::embedded::Attempt;
 use rashomon_harness::internal::client::connection::Connection;
 use rashomon_harness::internal::client::{Endpoint, TIMEOUT, outcome_without_response};
-use rashomon_harness::internal::run::final_readers::FINAL_READERS;
+use rashomon_harness::internal::events::final_readers::FINAL_READERS;
 use rashomon_harness::internal::run_files::transcript;
 use rashomon_harness::operation::Operation;
 use rashomon_harness::system::BoxFuture;

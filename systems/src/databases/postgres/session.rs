@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use rashomon_harness::internal::live_run::live::with_causes;
+use rashomon_harness::internal::run::live::with_causes;
 use rashomon_harness::internal::run_files::transcript;
 use rashomon_harness::system::SystemError;
 use rashomon_nemesis::internal::os::shortage::Shortage;

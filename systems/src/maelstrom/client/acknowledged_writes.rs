@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rashomon_checker::history::Value;
-use rashomon_harness::internal::results::statistics::Latency;
+use rashomon_harness::internal::operation::statistics::Latency;
 use rashomon_harness::operation::{Operation, Outcome};
 use tokio::time::Instant;
 

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use rashomon_checker::internal::program::standard_error::StandardError;
 use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
-use rashomon_harness::internal::results::note::Note;
+use rashomon_harness::internal::notes::note::Note;
 use rashomon_harness::internal::run_files::redaction::masked::Masked;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::SystemError;

@@ -6,7 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use rashomon_harness::internal::client::{Endpoint, Endpoints};
-use rashomon_harness::internal::run_files::run_dir::is_output_directory;
+use rashomon_harness::internal::directory::run_dir::is_output_directory;
 use rashomon_nemesis::Node;
 use rashomon_nemesis::internal::inject::hosts::confinement::Confinement;
 use rashomon_nemesis::internal::inject::hosts::confinement::container::{

@@ -8,7 +8,7 @@ use std::process::ExitStatus;
 
 use rashomon_checker::internal::common::sort;
 use rashomon_harness::internal::client::{Endpoint, Endpoints};
-use rashomon_harness::internal::results::note::{Note, NoteKind};
+use rashomon_harness::internal::notes::note::{Note, NoteKind};
 use rashomon_harness::internal::results::remarks::Remarks;
 use rashomon_harness::internal::run_files::transcript;
 use rashomon_harness::run::run_dir::RunDir;

@@ -5,7 +5,7 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use rashomon_harness::internal::run_files::run_dir::is_output_directory;
+use rashomon_harness::internal::directory::run_dir::is_output_directory;
 use rashomon_harness::internal::workload::commands::Commands;
 use rashomon_nemesis::Node;
 use rashomon_nemesis::internal::inject::hosts::confinement::container_files::ContainerFiles;

@@ -7,17 +7,16 @@ use std::time::{Duration, Instant};
 use rashomon_harness::internal::client::status::NotServing;
 use rashomon_harness::internal::client::{Endpoint, Endpoints, unknown_action};
 use rashomon_harness::internal::run_files::{redaction, transcript};
+#[cfg(target_os = "linux")]
+use rashomon_harness::internal::system::membership::{Reply, Task};
 use rashomon_harness::system::{BoxFuture, SystemError};
+#[cfg(target_os = "linux")]
+use rashomon_nemesis::Node;
 
 use super::cluster::StoreFileCluster;
 use crate::store_file::clients::response::Evaluation;
 use crate::store_file::format::file::{NodeSelector, Step};
 use crate::store_file::format::template::node_placeholder_value;
-
-#[cfg(target_os = "linux")]
-use rashomon_harness::internal::run::orders::{Reply, Task};
-#[cfg(target_os = "linux")]
-use rashomon_nemesis::Node;
 
 /// Timeout for a node to become ready, or for a step to succeed. It is long, so that a busy machine
 /// does not cause a spurious failure.

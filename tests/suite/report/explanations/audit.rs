@@ -5,8 +5,9 @@
 use rashomon_checker::history::Value;
 use rashomon_checker::internal::history::operation::{Operation, Outcome};
 use rashomon_checker::internal::verdict::counterexample::OperationLine;
-use rashomon_harness::internal::judge::cause::{Case, Cause};
-use rashomon_harness::internal::run::fault_log::{FaultSpan, LeaderChange};
+use rashomon_harness::internal::events::fault_log::{FaultSpan, LeaderChange};
+use rashomon_harness::internal::judge::cause::Case;
+use rashomon_harness::internal::results::cause::Cause;
 use rashomon_nemesis::{Action, NodeFault};
 
 /// The words with which a clause about a node can begin.

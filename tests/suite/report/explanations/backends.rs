@@ -6,8 +6,9 @@ use rashomon_checker::internal::linearizability::check;
 use rashomon_checker::internal::linearizability::verdict::Verdict;
 use rashomon_checker::internal::verdict::counterexample::Counterexample;
 use rashomon_checker::{History, Options};
-use rashomon_harness::internal::judge::cause::{Case, Cause};
+use rashomon_harness::internal::judge::cause::Case;
 use rashomon_harness::internal::judge::coverage::coverage;
+use rashomon_harness::internal::results::cause::Cause;
 
 /// A history in which n1 loses a write while n2 has the fault `VERB`. Times are in milliseconds.
 const HISTORY: &str = r#"{"process":0,"type":"invoke","f":"read","value":null,"node":"FIRST","time":500ms}

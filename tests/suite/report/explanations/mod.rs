@@ -11,9 +11,11 @@ use std::time::Duration;
 use rashomon::internal::zoo;
 use rashomon_checker::internal::history::event::Event;
 use rashomon_checker::{History, VerdictKind};
-use rashomon_harness::internal::judge::cause::{Case, Cause, Statement};
+use rashomon_harness::internal::events::fault_log;
+use rashomon_harness::internal::events::fault_log::{FaultSpan, Impact, Injected};
+use rashomon_harness::internal::judge::cause::Case;
 use rashomon_harness::internal::judge::coverage::coverage;
-use rashomon_harness::internal::run::fault_log::{self, FaultSpan, Impact, Injected};
+use rashomon_harness::internal::results::cause::{Cause, Statement};
 use rashomon_nemesis::Node;
 use rashomon_simulator::internal::faults::random_faults::RandomFault;
 use rashomon_simulator::internal::output::recorded::RecordOptions;
@@ -63,7 +65,7 @@ fn assert_wrong_times_are_rejected(case: &Case<'_>, cause: &Cause) {
         let (before, time) = before.rsplit_once(' ').expect("a time");
         let text = format!("{before} 90{time} s.{after}");
         let forged =
-            Cause { because: vec![Statement { text, nodes: Vec::new() }], look_for: Vec::new() };
+            Cause { because: vec![Statement { text, nodes: Vec::new() }], ..Cause::default() };
         assert!(Audit::new(case).check(&forged).is_err(), "{forged:?}");
     }
 }

@@ -33,7 +33,7 @@ pub(super) fn pattern(text: &str) -> Regex {
 }
 
 /// Returns the constant part of `message`: its words without numbers, paths and quoted values.
-pub(crate) fn message_template(message: &str) -> String {
+pub fn message_template(message: &str) -> String {
     static VALUE: LazyLock<Regex> =
         LazyLock::new(|| pattern(r#"(^|[ =(\[{,:])b?('[^' ]*'|"[^" ]*"|<[^<> ]*>)"#));
     let is_constant = |word: &&str| {

@@ -10,7 +10,7 @@
 mod console;
 pub(crate) mod earlier;
 pub(crate) mod junit;
-pub(crate) mod message;
+pub mod message;
 pub(crate) mod runner_variables;
 #[cfg(test)]
 mod tests;
@@ -58,11 +58,11 @@ pub struct FailedTest {
 
 /// The failure of a test, or of a command whose tests are unknown.
 #[derive(Clone, Debug)]
-pub(crate) struct TestFailure {
+pub struct TestFailure {
     /// The test's name, or `None` for the command itself.
     pub(crate) name: Option<String>,
     /// The first line of the error, without secrets.
-    pub(crate) message: String,
+    pub message: String,
     /// The lines of the error, which declared outages are matched against.
     pub(crate) error: Vec<String>,
     /// Everything that was printed about the failure. For a command, that is its whole output.
@@ -106,7 +106,7 @@ impl TestFailure {
 
     /// Returns the failures of a command whose `output` names no tests: one for each line that
     /// is marked with `FAIL` or the like, and one for the last message.
-    pub(crate) fn of_command(output: &str) -> Vec<Self> {
+    pub fn of_command(output: &str) -> Vec<Self> {
         let last = message::last_message(output);
         let marked = output.lines().map(str::trim).filter(|line| message::marks_failure(line));
         let others = marked.filter(|line| last.first() != Some(line)).take(MAX_FAILED_TESTS);

@@ -19,7 +19,7 @@ use rashomon_checker::history::Value;
 use rashomon_checker::internal::history::mismatch;
 use rashomon_harness::internal::client::TIMEOUT;
 use rashomon_harness::internal::operation::transaction::{Step, TRANSACTION, steps};
-use rashomon_harness::internal::plan::capabilities::MissingOperation;
+use rashomon_harness::internal::system::missing_operation::MissingOperation;
 use rashomon_harness::operation::{Operation, Outcome};
 use rashomon_harness::plan::{Plan, WorkloadName};
 use rashomon_harness::system::{Client, Cluster, SystemError};
@@ -496,7 +496,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use rashomon_harness::internal::client::TIMEOUT;
-    use rashomon_harness::internal::plan::capabilities::MissingOperation;
+    use rashomon_harness::internal::system::missing_operation::MissingOperation;
     use rashomon_harness::operation::Answer;
     use rashomon_harness::plan::WorkloadName;
     use rashomon_harness::system::BoxFuture;

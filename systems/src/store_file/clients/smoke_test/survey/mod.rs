@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use rashomon_checker::history::Value;
 use rashomon_harness::internal::client::TIMEOUT;
 use rashomon_harness::internal::operation::transaction::{Step, TRANSACTION};
-use rashomon_harness::internal::plan::capabilities::MissingOperation;
+use rashomon_harness::internal::system::missing_operation::MissingOperation;
 use rashomon_harness::operation::{Operation, Outcome};
 use rashomon_harness::plan::WorkloadName;
 use rashomon_harness::system::Client;

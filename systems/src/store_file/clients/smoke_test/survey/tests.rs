@@ -1,7 +1,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rashomon_harness::internal::client::TIMEOUT;
-use rashomon_harness::internal::plan::capabilities::MissingOperation;
+use rashomon_harness::internal::system::missing_operation::MissingOperation;
 use rashomon_harness::operation::Answer;
 use rashomon_harness::plan::WorkloadName;
 use rashomon_harness::system::BoxFuture;

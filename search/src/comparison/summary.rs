@@ -1,0 +1,475 @@
+//! Totals over all runs of one store in a comparison.
+
+use std::collections::BTreeSet;
+use std::mem::take;
+use std::path::PathBuf;
+
+use rashomon_checker::VerdictKind;
+use rashomon_checker::internal::consistency::hierarchy::atomicity::Bounds;
+use rashomon_checker::internal::verdict::guarantees::{Row, Status, untested_clauses};
+use rashomon_checker::verdict::Guarantees;
+use rashomon_harness::internal::coordinator::probe::log::ProbeLog;
+use rashomon_harness::internal::directory::store_name::as_given;
+use rashomon_harness::internal::events::fault_log::FaultSpan;
+use rashomon_harness::internal::operation::statistics::Latency;
+use rashomon_harness::internal::workload::name::WorkloadName;
+use rashomon_harness::judge::Judged;
+use rashomon_harness::results::Results;
+use rashomon_harness::system::Profile;
+use serde::Serialize;
+
+use super::anomalies::{AnomalyCount, Uncounted, add_anomalies};
+use super::hierarchy::Hierarchy;
+use super::measure::{Load, Measures};
+use super::measured_run::{MeasuredRun, options_of, script_of};
+use super::plan::SharedPlan;
+use super::totals::{RunMeasures, Totals};
+use super::tradeoff::{Choice, Tradeoff};
+use super::visibility::Visibility;
+use super::warnings::{Warning, add_warnings};
+
+/// A store to be compared.
+#[derive(Clone, Debug)]
+pub struct Candidate {
+    /// The store's capabilities at this cluster size.
+    pub profile: Profile,
+    /// Number of nodes.
+    pub nodes: u16,
+    /// Guarantees to check instead of those that the store claims.
+    pub expect: Option<Guarantees>,
+}
+
+impl Candidate {
+    /// Returns the guarantees to check.
+    pub(crate) fn guarantees(&self) -> Guarantees {
+        let given = &self.profile.guarantees;
+        let expect = self.expect.clone();
+        let all = expect.map_or_else(|| given.clone(), |expect| expect.with_default_clocks(given));
+        all.for_cluster_size(self.nodes)
+    }
+}
+
+/// The verdict of one run.
+#[derive(Clone, Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct RunLine {
+    /// The seed.
+    pub seed: u64,
+    /// The verdict.
+    pub verdict: VerdictKind,
+    /// A one-sentence reason for the verdict.
+    pub why: String,
+    /// The run's directory, if it has one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub directory: Option<PathBuf>,
+}
+
+impl RunLine {
+    fn of(results: &Results) -> Self {
+        let directory = Some(results.run.clone()).filter(|it| !it.as_os_str().is_empty());
+        RunLine {
+            seed: results.plan.seed,
+            verdict: results.verdict,
+            why: results.why.clone(),
+            directory,
+        }
+    }
+}
+
+/// Availability and latency of a group of requests.
+#[derive(Clone, Debug, Default, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct RequestStats {
+    /// Number of requests that were scheduled. During faults, only reads and writes are counted.
+    pub due: u64,
+    /// Number of scheduled requests that were never sent, because no client was idle.
+    pub left_out: u64,
+    /// Number of requests that got a response.
+    pub answered: u64,
+    /// `answered / due`, or `None` if no request was scheduled.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub availability: Option<f64>,
+    /// Latency of the responses, if there were any. In a simulation, it comes from a model of the
+    /// network and the disks, whose tail says nothing about the store.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub latency: Option<Latency>,
+}
+
+impl RequestStats {
+    pub(super) fn of(load: Load) -> Self {
+        RequestStats {
+            due: load.due,
+            left_out: load.left_out,
+            answered: load.answered,
+            availability: load.share(),
+            latency: Latency::of(load.latencies),
+        }
+    }
+}
+
+/// A store's availability, latency and recovery times.
+#[derive(Clone, Debug, Default, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Cost {
+    /// Requests before the first fault.
+    pub before: RequestStats,
+    /// Requests while a fault was active.
+    pub during: RequestStats,
+    /// Requests after and between faults.
+    pub after: RequestStats,
+    /// Requests on the majority side of a partition.
+    pub majority: RequestStats,
+    /// Requests on the minority side of a partition.
+    pub minority: RequestStats,
+    /// Responses per second during the workload, which sends requests at a fixed rate.
+    pub answers_per_s: f64,
+    /// Time from healing a fault to the first response for a client of an affected node. It includes
+    /// the wait for the workload's next request, and the response may be stale; see `time_to_agree`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub recovery: Option<Latency>,
+    /// Number of healed faults after which clients of the affected nodes sent requests, but got no
+    /// response.
+    pub not_recovered: u64,
+    /// Duration of the final reads and the recovery check, which follow the workload. This is not
+    /// the time that the store needs to converge: it includes Rashomon's own leadership transfers,
+    /// and the last fault may have been healed long before.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub convergence: Option<Latency>,
+    /// Number of runs in which the nodes never converged on the same data.
+    pub not_converged: u64,
+}
+
+impl Cost {
+    /// Returns the counts of the requests during faults that belong to neither side of a partition.
+    pub fn on_neither_side(&self) -> RequestStats {
+        let rest = |count: fn(&RequestStats) -> u64| {
+            count(&self.during).saturating_sub(count(&self.majority) + count(&self.minority))
+        };
+        RequestStats::of(Load {
+            due: rest(|requests| requests.due),
+            left_out: rest(|requests| requests.left_out),
+            answered: rest(|requests| requests.answered),
+            latencies: Vec::new(),
+        })
+    }
+}
+
+/// The availability of one kind of request during faults.
+#[derive(Clone, Debug, Default, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[non_exhaustive]
+pub struct Availability {
+    /// Requests while a fault was active.
+    pub during: RequestStats,
+    /// Requests on the majority side of a partition.
+    pub majority: RequestStats,
+    /// Requests on the minority side of a partition.
+    pub minority: RequestStats,
+}
+
+impl Availability {
+    fn is_empty(&self) -> bool {
+        self.during.due == 0
+    }
+}
+
+/// Staleness of the workload's reads. These figures depend on how often the workload overwrites a key,
+/// and for how long it uses one, so they are no measure of replication lag; see `visibility`. Only `k`
+/// and `delta_ns` include the final reads.
+#[derive(Clone, Debug, Default, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Staleness {
+    /// Number of reads whose staleness could be measured.
+    pub reads: u64,
+    /// Number of reads whose staleness could not be measured.
+    pub unjudged: u64,
+    /// Number of reads that returned a value which had been overwritten before they were invoked.
+    pub stale: u64,
+    /// Number of stale reads invoked while no fault was active.
+    pub stale_in_calm: u64,
+    /// Time since the returned value was overwritten, over all reads. A fresh read counts as zero. A
+    /// node's own next write to the key ends that time, however far the node lags behind.
+    pub behind: Latency,
+    /// Number of writes by which reads were out of date (a lower bound): the median, 99th
+    /// percentile and maximum.
+    pub versions: [u32; 3],
+    /// k-atomicity in the worst run: every read returned one of the last k writes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub k: Option<Bounds<u32>>,
+    /// Δ-atomicity in the worst run: every read returned a value that was current at most this many
+    /// nanoseconds earlier, in some order of the writes that follows real time. If the store orders
+    /// them otherwise, this grows with the length of the run. `None` unless it is known for every run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub delta_ns: Option<u64>,
+}
+
+impl Staleness {
+    /// Returns whether the staleness of most reads is known, as it is for registers without siblings.
+    pub fn is_measured(&self) -> bool {
+        self.reads > self.unjudged
+    }
+}
+
+/// The results of all runs of one store.
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct StoreSummary {
+    /// The store's name and settings.
+    pub name: String,
+    /// The same for display, with the name that a store file declares in place of its path.
+    #[serde(skip)]
+    pub label: String,
+    /// Number of nodes.
+    pub nodes: u16,
+    /// The guarantees that the verdict is based on.
+    pub guarantees: Guarantees,
+    /// The worst verdict of any run.
+    pub verdict: VerdictKind,
+    /// A one-sentence reason for the verdict.
+    pub why: String,
+    /// The results of every guarantee, claimed or not.
+    pub ladder: Hierarchy,
+    /// Availability, latency and recovery times.
+    pub cost: Cost,
+    /// The availability of reads.
+    #[serde(skip_serializing_if = "Availability::is_empty")]
+    pub reads: Availability,
+    /// The availability of all other operations, except compare-and-sets if there are plain writes.
+    #[serde(skip_serializing_if = "Availability::is_empty")]
+    pub writes: Availability,
+    /// The operations that count as reads, if the store defines the workload.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    own_reads: Option<Vec<String>>,
+    /// The anomalies in the measured runs and the contention runs together.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub anomalies: Vec<AnomalyCount>,
+    /// The anomalies that could not be counted in some of those runs.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub uncounted: Vec<Uncounted>,
+    /// The reasons to distrust some of the figures.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<Warning>,
+    /// The verdict of each contention run.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub contention_runs: Vec<RunLine>,
+    /// The claimed guarantees that held for clients that stay at one node, but not in a contention run.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub sticky_guarantees: BTreeSet<String>,
+    /// Whether a contention run has tested the store while replicas lagged.
+    #[serde(skip)]
+    pub was_contended: bool,
+    /// Staleness of reads.
+    pub age: Staleness,
+    /// Replication lag and the time to agree, if they were measured.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub visibility: Option<Visibility>,
+    /// Whether the store got writes in place of compare-and-sets, which it lacks.
+    #[serde(skip)]
+    pub lacks_cas: bool,
+    /// The PACELC classification.
+    pub reading: Tradeoff,
+    /// The verdict of each run.
+    pub runs: Vec<RunLine>,
+    /// The figures of each of these runs.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub by_run: Vec<Totals>,
+    /// For every stale read, the time since its value was overwritten, in nanoseconds.
+    #[serde(skip)]
+    pub behind_ns: Vec<u64>,
+    /// The timeline of the first run.
+    #[serde(skip)]
+    pub pace: Timeline,
+    #[serde(skip)]
+    measured: Vec<RunMeasures>,
+    /// The results of the claimed guarantees that no run has tested.
+    #[serde(skip)]
+    untested: Vec<Row>,
+}
+
+/// The timeline of one run, for charts.
+#[derive(Debug, Default)]
+pub struct Timeline {
+    /// For every request, its time and whether it got a response.
+    pub beats: Vec<(u64, bool)>,
+    /// The invocation time of each stale read.
+    pub stale: Vec<u64>,
+    /// The faults that were injected.
+    pub faults: Vec<FaultSpan>,
+}
+
+impl StoreSummary {
+    /// Creates empty results for `candidate` under `workload`.
+    pub fn new(candidate: &Candidate, workload: WorkloadName) -> Self {
+        let name = as_given(&candidate.profile.name);
+        StoreSummary::named(name, candidate.nodes, candidate.guarantees(), workload)
+    }
+
+    /// Like [`Self::new`], for a store that need not exist on this machine.
+    pub fn named(name: &str, nodes: u16, guarantees: Guarantees, workload: WorkloadName) -> Self {
+        StoreSummary {
+            name: name.to_owned(),
+            label: name.to_owned(),
+            nodes,
+            verdict: VerdictKind::Valid,
+            why: String::new(),
+            ladder: Hierarchy::new(&guarantees, workload),
+            guarantees,
+            cost: Cost::default(),
+            reads: Availability::default(),
+            writes: Availability::default(),
+            own_reads: workload.custom().map(|custom| custom.reads.clone()),
+            anomalies: Vec::new(),
+            uncounted: Vec::new(),
+            warnings: Vec::new(),
+            contention_runs: Vec::new(),
+            sticky_guarantees: BTreeSet::new(),
+            was_contended: false,
+            age: Staleness::default(),
+            visibility: None,
+            lacks_cas: false,
+            reading: Tradeoff::default(),
+            runs: Vec::new(),
+            by_run: Vec::new(),
+            behind_ns: Vec::new(),
+            pace: Timeline::default(),
+            measured: Vec::new(),
+            untested: Vec::new(),
+        }
+    }
+
+    /// Adds the verdict and measurements of one run.
+    pub fn add(&mut self, run: MeasuredRun) {
+        self.add_with_contention(run, None);
+    }
+
+    /// Like [`Self::add`], with the violations of the same seed's `contention` run.
+    pub fn add_with_contention(&mut self, run: MeasuredRun, contention: Option<&Judged>) {
+        let MeasuredRun { judged, mut measures } = run;
+        let Judged { results, history } = &judged;
+        let (plan, script) = (&results.plan, script_of(&results.plan));
+        self.ladder.add_with_contention(&judged, contention);
+        let runs: Vec<&Judged> = contention.into_iter().chain([&judged]).collect();
+        add_anomalies(&mut self.anomalies, &mut self.uncounted, &runs);
+        add_warnings(&mut self.warnings, results, contention.map(|run| &run.results));
+        // Whether a compare-and-set without a response needed a quorum is unknown.
+        let has_plain_writes = history.operations().any(|it| it.f() == "write");
+        self.lacks_cas |= has_plain_writes
+            && script.operations().iter().any(|planned| &*planned.operation.f == "cas")
+            && history.functions().all(|function| function != "cas");
+        if let Some(label) = plan.store_label() {
+            self.label = label;
+        }
+        let measure = |is_read: bool| {
+            let of = (&script, plan.nodes, plan.client_links);
+            let requests =
+                Measures::of_requests(history, &results.coverage.faults, of, |request| {
+                    plan.workload.is_read(request) == is_read
+                        && !(has_plain_writes && &*request.f == "cas")
+                });
+            Measures { phases: requests.phases, sides: requests.sides, ..Measures::default() }
+        };
+        let reads_in_calm = measures.reads_in_calm(history, &options_of(plan));
+        let timeline = Timeline {
+            stale: measures.stale.iter().map(|stale| stale.at_ns).collect(),
+            beats: take(&mut measures.beats),
+            faults: take(&mut measures.faults),
+        };
+        let responses = timeline.beats.iter().filter(|(_, answered)| *answered).count();
+        if self.runs.is_empty() {
+            self.pace = timeline;
+        }
+        self.behind_ns.extend(measures.stale.iter().map(|stale| stale.behind_ns));
+        let (reads, writes) = (measure(true), measure(false));
+        let all = measures;
+        self.measured.push(RunMeasures {
+            all,
+            reads,
+            writes,
+            responses,
+            reads_in_calm,
+            delays: None,
+        });
+        self.record_verdict(results);
+        self.runs.push(RunLine::of(results));
+        if let Some(Judged { results, .. }) = contention {
+            // The run only looks for violations, so it need not be conclusive.
+            if results.verdict == VerdictKind::Violation && self.verdict != results.verdict {
+                (self.verdict, self.why) =
+                    (results.verdict, format!("under contention, {}", results.why));
+            }
+            let has_lagged =
+                plan.nodes == 1 || results.coverage.faults.iter().any(|it| it.took_effect);
+            let mut is_decided = !results.untested;
+            for row in &results.guarantees {
+                let entry = self.ladder.get(&row.guarantee).filter(|it| it.violated == 0);
+                is_decided &= entry.is_none() || row.verdict != Status::Unknown;
+                if entry.is_some() && row.verdict == Status::Violated {
+                    self.sticky_guarantees.insert(row.guarantee.to_string());
+                }
+            }
+            self.was_contended |= has_lagged && is_decided;
+            self.contention_runs.push(RunLine::of(results));
+        }
+    }
+
+    /// Adds what the probe saw for the seed of the run that was added last.
+    pub fn add_probe(&mut self, log: Option<&ProbeLog>) {
+        if let Some(run) = self.measured.last_mut() {
+            run.delays = log.map(ProbeLog::delays);
+        }
+    }
+
+    /// Returns clauses that name the claimed guarantees which no run has tested, each after a semicolon.
+    pub fn untested_claims(&self) -> String {
+        untested_clauses(&self.untested)
+    }
+
+    fn record_verdict(&mut self, results: &Results) {
+        let untested: Vec<Row> =
+            results.guarantees.iter().filter(|row| row.tested == Some(0)).cloned().collect();
+        if self.runs.is_empty() {
+            self.untested = untested;
+        } else {
+            self.untested.retain(|row| untested.contains(row));
+        }
+        if self.runs.is_empty() || self.verdict.worst(results.verdict) != self.verdict {
+            self.verdict = results.verdict;
+            self.why.clone_from(&results.why);
+        }
+    }
+
+    /// Computes the final statistics from the runs added so far.
+    pub fn finished(mut self, shared: &SharedPlan) -> Self {
+        self.sticky_guarantees
+            .retain(|name| self.ladder.get(name).is_some_and(|it| it.status() == Status::Held));
+        // The load of a store's own workload begins with the warm-up.
+        let length = shared
+            .workload
+            .custom()
+            .map_or(shared.time_limit_s, |_| shared.run_length().as_secs_f64());
+        let measured = take(&mut self.measured);
+        let Totals { cost, reads, writes, age, visibility, .. } = Totals::of(&measured, length);
+        self.visibility = visibility;
+        (self.cost, self.reads, self.writes, self.age) = (cost, reads, writes, age);
+        self.by_run = measured.chunks(1).map(|run| Totals::of(run, length)).collect();
+        self.reading = Tradeoff::of(&self);
+        if self.reading.partition == Choice::Busy {
+            self.warnings.push(Warning::unavailable_before_faults(self.own_reads.is_some()));
+        }
+        self
+    }
+
+    /// Returns the figures of all runs together.
+    pub fn totals(&self) -> Totals {
+        let StoreSummary { cost, reads, writes, age, .. } = self;
+        Totals {
+            cost: cost.clone(),
+            reads: reads.clone(),
+            writes: writes.clone(),
+            age: age.clone(),
+            reads_in_calm: self.by_run.iter().map(|run| run.reads_in_calm).sum(),
+            not_sent: self.by_run.iter().map(|run| run.not_sent).sum(),
+            visibility: self.visibility.clone(),
+        }
+    }
+}

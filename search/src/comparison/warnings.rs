@@ -1,0 +1,102 @@
+//! The warnings of a store's runs, and the figures of the comparison that they affect.
+
+use rashomon_harness::internal::notes::note::{Note, NoteKind};
+use rashomon_harness::results::Results;
+use serde::Serialize;
+
+/// A group of a store's figures.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "lowercase")]
+#[non_exhaustive]
+pub enum Figures {
+    /// The guarantees that held, the anomalies and the stale reads.
+    Consistency,
+    /// The shares of requests that were served.
+    Availability,
+    /// The times of responses and of recovery.
+    Latency,
+}
+
+/// A reason to distrust some of a store's figures.
+#[derive(Clone, Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[non_exhaustive]
+pub struct Warning {
+    /// The warning, with the numbers of the first run that had it.
+    pub message: String,
+    /// The figures that it affects.
+    pub affects: Vec<Figures>,
+    /// The seeds of the runs that had it. Empty if it is about all runs together.
+    pub seeds: Vec<u64>,
+    /// Whether it comes from contention runs.
+    pub under_contention: bool,
+    /// The note of the first run that had it.
+    #[serde(skip)]
+    note: Option<Note>,
+}
+
+impl Warning {
+    /// Returns the warning for a store that served under half of the requests before any fault.
+    pub(super) fn unavailable_before_faults(is_own_workload: bool) -> Self {
+        let advice = match is_own_workload {
+            true => "every failed operation counts as not served; if they timed out, lower --rate",
+            false => "the figures do not show the effect of faults",
+        };
+        Warning {
+            message: format!("under half of the requests were served before any fault: {advice}"),
+            affects: vec![Figures::Availability, Figures::Latency],
+            seeds: Vec::new(),
+            under_contention: false,
+            note: None,
+        }
+    }
+}
+
+/// Adds the warnings of a measured run, and of its `contention` run, to `warnings`.
+pub(super) fn add_warnings(
+    warnings: &mut Vec<Warning>,
+    measured: &Results,
+    contention: Option<&Results>,
+) {
+    let seed = measured.plan.seed;
+    let distorts = |note: &&Note| note.is_warning() || note.kind == NoteKind::BusyMachine;
+    for note in measured.notes.iter().filter(distorts) {
+        add_warning(warnings, note, seed, false);
+    }
+    // No figure of time comes from a contention run, so a busy machine does not matter there.
+    for note in contention.iter().flat_map(|run| &run.notes).filter(|note| note.is_warning()) {
+        if !measured.notes.iter().any(|known| known.repeats(note)) {
+            add_warning(warnings, note, seed, true);
+        }
+    }
+}
+
+fn add_warning(warnings: &mut Vec<Warning>, note: &Note, seed: u64, under_contention: bool) {
+    let is_same = |known: &&mut Warning| {
+        known.under_contention == under_contention
+            && known.note.as_ref().is_some_and(|first| first.repeats(note))
+    };
+    match warnings.iter_mut().find(is_same) {
+        Some(known) if known.seeds.last() == Some(&seed) => {}
+        Some(known) => known.seeds.push(seed),
+        None => warnings.push(Warning {
+            message: note.text.clone(),
+            affects: affected_figures(note.kind, under_contention),
+            seeds: vec![seed],
+            under_contention,
+            note: Some(note.clone()),
+        }),
+    }
+}
+
+fn affected_figures(kind: NoteKind, under_contention: bool) -> Vec<Figures> {
+    use Figures::{Availability, Consistency, Latency};
+    match kind {
+        _ if under_contention => vec![Consistency],
+        NoteKind::BusyMachine => vec![Availability, Latency],
+        NoteKind::Unavailable => vec![Consistency, Availability, Latency],
+        // The store did not get all the operations or faults that the others got.
+        _ => vec![Consistency, Availability],
+    }
+}
