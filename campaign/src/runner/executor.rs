@@ -274,8 +274,7 @@ mod tests {
             repeat: 1,
             shards: 1,
         };
-        let mut request = Request::default();
-        request.bug = Some("no-such-bug".into());
+        let request = Request { bug: Some("no-such-bug".into()), ..Request::default() };
         let store = registry::find("raft").unwrap();
         let jobs = [Job { part, work: JobKind::Live(store, Box::new(request)) }];
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();

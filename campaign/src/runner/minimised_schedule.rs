@@ -6,7 +6,6 @@ use rashomon_harness::plan::Plan;
 use rashomon_harness::results::Results;
 use rashomon_harness::run::Finished;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_harness::system::System;
 use rashomon_report::save;
 use rashomon_search::campaign::minimised::{Minimised, MinimisedRun};
 use rashomon_search::campaign::plan::Shard;
@@ -69,7 +68,7 @@ impl CampaignExecutor<'_> {
         let measured = measured.and_then(|run| Signature::of(&Results::read(&run).ok()??));
         let symptoms: Vec<Signature> = [violation.clone()].into_iter().chain(measured).collect();
         let shown = (0..LOGGED_RUNS_MAX)
-            .find_map(|_| self.show_violation(&**store, &plan, &symptoms, &command, &directory));
+            .find_map(|_| self.show_violation(&plan, &symptoms, &command, &directory));
         let Some((short, symptom)) = shown else { return Some(found) };
         let described = describe(&short, &cell, symptom);
         let other_symptom = (*symptom != violation).then(|| symptom.clone());
@@ -94,7 +93,6 @@ impl CampaignExecutor<'_> {
     /// `directory`, and returns its results and that symptom.
     fn show_violation<'s>(
         &self,
-        store: &dyn System,
         plan: &Plan,
         symptoms: &'s [Signature],
         command: &str,

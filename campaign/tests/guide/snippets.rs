@@ -71,6 +71,10 @@ async fn talk(network: &Network<MyNode>, to: Node, message: u64, request: u64) -
 
 #[expect(dead_code, unnameable_test_items, reason = "`MyNode` stores nothing, so these are only compiled")]
 fn test_my_node() {
+    // This binary has the line already.
+    #[cfg(any())]
+    rashomon::virtual_std!(); // Needs Linux.
+
     #[test]
     fn is_linearizable() {
         rashomon::Test::<MyNode>::new().simulated().seeds(1..=100).run();

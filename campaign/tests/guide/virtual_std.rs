@@ -70,8 +70,11 @@ async fn use_other_clocks(setup: &Setup) {
     let before = START.elapsed();
     tokio::time::sleep(Duration::from_millis(50)).await;
     assert!(START.elapsed() > before);
-    let calibration = Instant::now();
-    while calibration.elapsed() < Duration::from_millis(2) {}
+    let (calibration, mut wall) = (Instant::now(), SystemTime::now());
+    while calibration.elapsed() < Duration::from_millis(2) {
+        let earlier = std::mem::replace(&mut wall, SystemTime::now());
+        assert!(earlier <= wall);
+    }
 }
 
 fn random_numbers() -> [String; 3] {
@@ -132,7 +135,7 @@ fn the_standard_clocks_of_a_node_agree_with_tokio_through_pauses_and_restarts() 
 #[test]
 fn the_standard_clocks_agree_with_files_and_statics_and_let_a_spin_end() {
     let real = Test::<Counter<USES_OTHER_CLOCKS>>::new().seeds(1..=1);
-    real.options("--time-limit 500ms --rate 50 --nemesis none").run();
+    real.options("--time-limit 1s --rate 50 --nemesis none").run();
     simulated::<USES_OTHER_CLOCKS>(1).run();
 }
 

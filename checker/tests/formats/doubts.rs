@@ -85,7 +85,7 @@ fn each_flag_of_a_doubt_or_a_hint_gives_its_verdict() {
         ("write 1 null; read null 1; read null null", Violation, &[Valid]),
         ("put 1 null; get null 1; get null null", Violation, &[Valid]),
         (r#"write 1 null; read null 1; write null null; read null "nil""#, Unknown, either),
-        (r#"write 1 null; read null "red wine""#, Violation, &[]),
+        (r#"write 1 null; read null "red\u0020wine""#, Violation, &[]),
         // Results of updates
         ("put 1 null; put 2 1; put 3 1; get null 3", Unknown, reverse),
         (r#"write "a" null; write "b" "a"; write "c" "a"; read null "c""#, Unknown, reverse),

@@ -39,6 +39,9 @@ use status::{NotServing, StatusResult};
 /// The error text of an operation that timed out.
 pub const TIMEOUT: &str = "timeout";
 
+/// Start of the error of an update whose response may be a success, but looks unlike the others.
+pub const UNUSUAL_RESPONSE: &str = "an unusual response";
+
 /// Timeout of an administrative action.
 pub(crate) const ADMIN_TIMEOUT: Duration = Duration::from_secs(10);
 

@@ -22,7 +22,7 @@ use super::context::{Machine, NodeContext};
 use super::log::{LogSettings, Logging, NodeLog};
 use super::nodes::{Api, Nodes, Process};
 use super::runtime::NodeRuntime;
-use super::threads::Resources;
+use super::threads::{self, Resources};
 use super::virtual_time::Simulation;
 use super::{Embedded, Setup, StartError, lock};
 use crate::client::{ClusterHandle, Endpoint};
@@ -180,8 +180,6 @@ impl<E: Embedded> EmbeddedCluster<E> {
         let runtime = Arc::new(NodeRuntime::new(context, self.simulation.is_some())?);
         let setup = if let Some(simulation) = &self.simulation {
             simulation.add(&runtime);
-            // All nodes share this thread, and mostly start theirs at once.
-            runtime.context.tag.apply();
             Setup { node, address: NO_ADDRESS, peers, data }
         } else {
             let address = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?;
@@ -258,7 +256,10 @@ impl<E: Embedded> EmbeddedCluster<E> {
         let remove = |node| lock(&self.nodes.processes).remove(node);
         let killed: Vec<_> = nodes.iter().filter_map(remove).collect();
         // No node may outlive another long enough to react to its end.
-        killed.iter().for_each(|process| process.runtime.context.kill());
+        for process in &killed {
+            threads::note_kill(process.runtime.context.tag);
+            process.runtime.context.kill();
+        }
         nodes.iter().for_each(|node| lock(&self.bypass).remove(*node));
         killed
     }

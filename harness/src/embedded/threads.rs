@@ -2,6 +2,7 @@
 //! would end it. Here neither is so, and a run in which that matters has no verdict.
 
 use std::backtrace::Backtrace;
+use std::collections::VecDeque;
 use std::net::{SocketAddr, TcpListener};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, Weak};
@@ -20,6 +21,22 @@ const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// The nodes of all runs in this process.
 static NODES: Mutex<Vec<Weak<NodeContext>>> = Mutex::new(Vec::new());
 
+/// The tags of the nodes that were killed within the last [`EXIT_TIME`], each with that moment.
+static KILLS: Mutex<VecDeque<(ThreadTag, Instant)>> = Mutex::new(VecDeque::new());
+
+/// Notes that the node with this `tag` is being killed. Its threads may then panic, as at a closed channel.
+pub(super) fn note_kill(tag: ThreadTag) {
+    let mut kills = lock(&KILLS);
+    while kills.front().is_some_and(|(_, time)| time.elapsed() > EXIT_TIME) {
+        kills.pop_front();
+    }
+    kills.push_back((tag, Instant::now()));
+}
+
+fn was_just_killed(tag: ThreadTag) -> bool {
+    lock(&KILLS).iter().any(|(killed, time)| *killed == tag && time.elapsed() <= EXIT_TIME)
+}
+
 /// Lets [`note_panic`] find the node of `context`.
 pub(super) fn watch(context: &Arc<NodeContext>) {
     let mut nodes = lock(&NODES);
@@ -32,15 +49,16 @@ pub(super) fn watch(context: &Arc<NodeContext>) {
 pub(super) fn note_panic(description: &str) {
     let tag = ThreadTag::of_this_thread();
     let mut nodes: Vec<_> = lock(&NODES).iter().filter_map(Weak::upgrade).collect();
-    nodes.retain(|node| !node.is_killed() && tag.is_none_or(|tag| tag == node.tag));
-    if nodes.is_empty() || tag.is_none() && is_thread_of_a_test() {
-        return;
-    }
-    for node in nodes {
-        node.machine.thread_panic.get_or_init(|| match tag {
-            Some(_) => format!("a thread that a node started {description}"),
-            None => format!("a thread that may work for a node {description}"),
-        });
+    nodes.retain(|node| !node.is_killed());
+    if let Some(starter) = nodes.iter().find(|node| Some(node.tag) == tag) {
+        let panic = format!("a thread that {} started {description}", starter.node);
+        starter.machine.thread_panic.get_or_init(|| panic);
+    } else if !nodes.is_empty() && !tag.is_some_and(was_just_killed) && !is_thread_of_a_test() {
+        // A pool of the whole process keeps the tag of the first node that used it.
+        let panic = format!("a thread that may work for a node {description}");
+        for node in nodes {
+            node.machine.thread_panic.get_or_init(|| panic.clone());
+        }
     }
 }
 
@@ -70,7 +88,7 @@ impl Resources {
             if start.elapsed() >= EXIT_TIME {
                 return Err(format!(
                     "a thread of {} still holds its {held} after the node was killed, which a real \
-                     crash would prevent; stop and join the thread in the node's `Drop`",
+                     crash would prevent; stop and join the thread in the node's `Drop`, and leak no reference",
                     self.context.node
                 ));
             }

@@ -86,8 +86,6 @@ impl Turns {
                 "blocking".into()
             })
             .on_thread_start(move || {
-                // Until then, the thread has the tag of the node that started last.
-                owner.tag.apply();
                 let number = starting.gate.pass();
                 virtual_std::set_seed(owner.seed.wrapping_add(number));
                 owner.own_thread();

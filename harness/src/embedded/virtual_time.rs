@@ -201,6 +201,7 @@ impl Simulation {
             let node = runtime.context.node;
             let turns = runtime.turns.as_ref().expect("the node has virtual time");
             *lock(&self.current) = Some((node, turns.clone()));
+            runtime.context.tag.apply();
             turns.take(runtime.tokio(), &runtime.context, tick);
             if turns.is_spinning() {
                 self.spinning.get_or_init(|| {

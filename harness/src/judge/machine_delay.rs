@@ -18,10 +18,10 @@ const BUSY_P99_NS: u64 = 150_000_000;
 /// Quantiles of the time that a thread had to wait for a CPU during the workload, in nanoseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MachineDelay {
-    pub(crate) p50_ns: u64,
-    pub(crate) p90_ns: u64,
-    pub(crate) p99_ns: u64,
-    pub(crate) max_ns: u64,
+    pub p50_ns: u64,
+    pub p90_ns: u64,
+    pub p99_ns: u64,
+    pub max_ns: u64,
 }
 
 impl MachineDelay {
@@ -29,6 +29,7 @@ impl MachineDelay {
         directory.path().join("delay.json")
     }
 
+    /// Writes the delay into the `directory` of its run.
     pub fn save(&self, directory: &RunDir) -> io::Result<()> {
         fs::write(Self::path(directory), serde_json::to_vec(self)?)
     }

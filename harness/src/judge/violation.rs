@@ -265,6 +265,7 @@ impl Violation {
         }
     }
 
+    /// Returns the violation that `finding` reports.
     pub fn of_finding(finding: &Finding) -> Self {
         let severity = match (finding.kind, finding.name.as_deref()) {
             (FindingKind::Crash | FindingKind::LogPattern, _) => Severity::Crash,

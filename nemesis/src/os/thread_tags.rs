@@ -5,7 +5,8 @@
 
 use std::sync::atomic::{AtomicU32, Ordering};
 
-/// The first of the signals, and their number. The C library and Go use lower ones, and Java the last.
+/// The first of the signals. The C library and Go use lower ones, and Java one after the last.
+#[cfg(target_os = "linux")]
 const FIRST_SIGNAL: u32 = 40;
 const SIGNALS: u32 = 20;
 const TAGS: u32 = (1 << SIGNALS) - 1;
@@ -25,19 +26,30 @@ impl ThreadTag {
 
 #[cfg(target_os = "linux")]
 impl ThreadTag {
-    /// Gives this tag to the calling thread.
+    /// Gives this tag to the calling thread. That costs one system call, because the other signals
+    /// stay as they were at its first tag.
     #[allow(unsafe_code)]
     pub fn apply(self) {
-        // SAFETY: an empty set is valid, and each call gets a pointer to it or null.
-        unsafe {
-            let mut mask: libc::sigset_t = std::mem::zeroed();
-            libc::pthread_sigmask(libc::SIG_SETMASK, std::ptr::null(), &raw mut mask);
-            for bit in 0..SIGNALS {
-                let change = if self.0 >> bit & 1 == 1 { libc::sigaddset } else { libc::sigdelset };
-                change(&raw mut mask, (FIRST_SIGNAL + bit).cast_signed());
-            }
-            libc::pthread_sigmask(libc::SIG_SETMASK, &raw const mask, std::ptr::null_mut());
+        thread_local! {
+            // SAFETY: an empty set is valid, and the call only writes to it.
+            static OTHER_SIGNALS: libc::sigset_t = unsafe {
+                let mut mask: libc::sigset_t = std::mem::zeroed();
+                libc::pthread_sigmask(libc::SIG_SETMASK, std::ptr::null(), &raw mut mask);
+                for bit in 0..SIGNALS {
+                    libc::sigdelset(&raw mut mask, (FIRST_SIGNAL + bit).cast_signed());
+                }
+                mask
+            };
         }
+        let mut mask = OTHER_SIGNALS.with(|mask| *mask);
+        let mut bits = self.0;
+        while bits != 0 {
+            let signal = FIRST_SIGNAL + bits.trailing_zeros();
+            // SAFETY: `mask` is a valid set, here and below.
+            unsafe { libc::sigaddset(&raw mut mask, signal.cast_signed()) };
+            bits &= bits - 1;
+        }
+        unsafe { libc::pthread_sigmask(libc::SIG_SETMASK, &raw const mask, std::ptr::null_mut()) };
     }
 
     /// Returns the tag of the calling thread, if it has one.

@@ -81,8 +81,8 @@ pub(super) const TOPICS: &[Topic] = topics! {
          missing. Unless another shard found a violation, the verdict is UNKNOWN."
     "majority-stalled":
         "A problem: a majority of the nodes was running and connected, but accepted no write before \
-         its deadline. It had to, because the store claims to survive the loss of any minority, or \
-         had served without the same nodes before. The verdict is VIOLATION."
+         its deadline, although the store claims to survive the loss of any minority. It accepted \
+         writes again with all its nodes. The verdict is VIOLATION."
     "frozen":
         "A problem: no operation succeeded from just after the first random fault to the end of the \
          workload, even after a fault was healed. Unless there is a violation, the verdict is \

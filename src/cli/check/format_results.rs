@@ -298,7 +298,6 @@ fn verification_lines(checked: &Report) -> Vec<String> {
     lines
 }
 
-/// Formats the operations that prove a violation. Returns an empty string for a valid history.
 /// Returns the first line of a failed test case, whose message GitLab does not show.
 fn reason_of_failure(checked: &Report) -> String {
     match checked.verdict() {
@@ -307,6 +306,7 @@ fn reason_of_failure(checked: &Report) -> String {
     }
 }
 
+/// Formats the operations that prove a violation. Returns an empty string for a valid history.
 fn format_violation_proof(checked: &Report) -> String {
     match checked.verdict() {
         VerdictKind::Valid => String::new(),

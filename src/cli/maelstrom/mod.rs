@@ -218,18 +218,19 @@ fn build_plan(arguments: &TestArguments, seed: u64) -> Result<(SelectedStore, Pl
     if nodes == 1 {
         kinds.0.retain(|kind| !NETWORK_FAULTS.contains(kind));
     }
-    let mut request = Request::default();
-    request.nodes = Some(nodes);
-    request.workload =
-        Some(setup.workload.workload().parse().expect("every protocol has a workload"));
-    request.concurrency = parse_concurrency(&arguments.concurrency, nodes)?;
     let has_operations = arguments.rate > 0.0;
-    // `Request` requires a positive rate. The real rate is set on the plan below.
-    request.rate = if has_operations { arguments.rate } else { 0.01 };
-    request.time_limit = time;
-    request.nemesis = Some(Nemesis::Kinds(kinds));
-    request.seed = Some(seed);
-    request.expect = arguments.options.guarantees(setup.workload);
+    let request = Request {
+        nodes: Some(nodes),
+        workload: Some(setup.workload.workload().parse().expect("every protocol has a workload")),
+        concurrency: parse_concurrency(&arguments.concurrency, nodes)?,
+        // `Request` requires a positive rate. The real rate is set on the plan below.
+        rate: if has_operations { arguments.rate } else { 0.01 },
+        time_limit: time,
+        nemesis: Some(Nemesis::Kinds(kinds)),
+        seed: Some(seed),
+        expect: arguments.options.guarantees(setup.workload),
+        ..Request::default()
+    };
     let mut plan = request.plan(&*store.0).map_err(|error| error.0)?;
     plan.rate = arguments.rate;
     plan.operations = (!has_operations).then(Script::default);

@@ -158,8 +158,8 @@ mod tests {
         assert_eq!(nodes("single", None), Ok(1));
         assert!(nodes("single", Some(3)).is_err() && nodes("eventual:r=4", Some(3)).is_err());
         let kinds = |store, requested: Option<&str>| {
-            let mut request = Request::default();
-            request.nemesis = requested.map(|text| text.parse().expect("kinds of fault"));
+            let nemesis = requested.map(|text| text.parse().expect("kinds of fault"));
+            let request = Request { nemesis, ..Request::default() };
             let system = registry::find(store).expect(store);
             request.plan(&*system).map(|plan| plan.faults.kinds().to_string())
         };

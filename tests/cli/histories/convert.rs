@@ -53,17 +53,17 @@ fn formats_can_be_given_explicitly() {
 #[test]
 fn a_lossy_conversion_prints_a_warning() {
     let dir = TestDir::new();
-    // In EDN, a string value of a failed operation is read back as its error.
-    let more = r#"{"index":5,"time":60,"process":2,"type":"invoke","f":"read","key":"x","value":null}
-{"index":6,"time":70,"process":2,"type":"fail","f":"read","key":"x","value":"old"}
+    // In EDN, a string value of a failed operation is read back as its error. Without a key, it is no pair.
+    let more = r#"{"index":5,"time":60,"process":2,"type":"invoke","f":"read","value":null}
+{"index":6,"time":70,"process":2,"type":"fail","f":"read","value":"old"}
 "#;
     dir.write("history.jsonl", HISTORY.to_owned() + more);
     let convert = dir.rashomon(&["convert", "history.jsonl", "history.edn"]);
     assert_eq!(convert.code(), Some(0), "{}", convert.full_output());
     let expected = "warning: history.edn: 1 of 7 events changed in the conversion; the first was\n  \
-                    {\"index\":6,\"time\":70,\"process\":2,\"type\":\"fail\",\"f\":\"read\",\"key\":\"x\",\"value\":\"old\"}\n\
+                    {\"index\":6,\"time\":70,\"process\":2,\"type\":\"fail\",\"f\":\"read\",\"value\":\"old\"}\n\
                     and is now\n  \
-                    {\"index\":6,\"time\":70,\"process\":2,\"type\":\"fail\",\"f\":\"read\",\"key\":\"x\",\"value\":null,\"error\":\"old\"}\n";
+                    {\"index\":6,\"time\":70,\"process\":2,\"type\":\"fail\",\"f\":\"read\",\"value\":null,\"error\":\"old\"}\n";
     assert_eq!(convert.stderr, expected);
 }
 

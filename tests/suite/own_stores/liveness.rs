@@ -235,7 +235,7 @@ fn without_a_claim_or_a_precedent_nobody_is_accused_and_the_run_says_so() {
     let (results, _) =
         passed(once::<Replica<STUCK_AFTER_RESTART, false>>(2, "at 1s kill n3 for 0.5s"));
     assert!(results.contains("needed n3, which may be stuck unnoticed"), "{results}");
-    assert!(results.contains("(survives_minority)"), "{results}");
+    assert!(results.contains("SURVIVES_MINORITY"), "{results}");
 }
 
 #[test]

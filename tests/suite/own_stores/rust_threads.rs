@@ -96,7 +96,7 @@ fn a_thread_that_ends_with_its_node_and_a_leak_do_no_harm() {
 
 #[test]
 fn a_panic_on_a_thread_of_a_running_node_leaves_the_run_undecided() {
-    let parts = ["a thread that a node started panicked", "a corrupt block"];
+    let parts = ["a thread that n1 started panicked", "a corrupt block"];
     assert_fails(killed::<PANICS_ON_THREAD>(), "UNKNOWN", &parts);
 }
 

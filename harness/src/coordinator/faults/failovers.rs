@@ -4,6 +4,7 @@
 //! Any action ends a failover, and the next one begins once the action is complete.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use rashomon_nemesis::internal::language::action::Resolved;
 use rashomon_nemesis::{Action, Direction, Grudge, LinkFault, Node, NodeFault, Part, Shutdown};
@@ -12,6 +13,10 @@ use super::{FaultCommand, FaultScheduler, HealAction, OpenFault};
 use crate::coordinator::clients::Completion;
 use crate::coordinator::machine::EffectQueue;
 use crate::events::failover::Failover;
+use crate::operation::entry::nanoseconds;
+
+/// The time in which a store that is serving answers the first write that proves it.
+const PROMPT_PROOF: Duration = Duration::from_secs(1);
 
 /// The step number of a fault that is not part of the plan.
 const NO_STEP: usize = usize::MAX;
@@ -301,8 +306,13 @@ impl FaultScheduler {
         let Some(failover) = failovers.current.as_ref().filter(is_by_majority) else { return };
         if failovers.survived.is_none() && completion.invoked_at >= failovers.proof_begins(failover)
         {
+            let is_late = now > failovers.proof_begins(failover) + nanoseconds(PROMPT_PROOF);
             failovers.survived = Some(now);
             failovers.obligation = None;
+            // An earlier write then came before the store noticed its loss, and the outage after it.
+            if let Some(failover) = failovers.current.as_mut().filter(|_| is_late) {
+                failover.served = None;
+            }
         }
         if let Some(failover) = failovers.current.as_mut().filter(|it| it.served.is_none()) {
             failover.served = Some(now);

@@ -23,6 +23,7 @@ use super::faults::failovers::{Failovers, Obligation};
 use super::faults::pacing::longest_failover;
 use super::machine::Run;
 use super::recovery::PhaseEvent;
+use crate::client::UNUSUAL_RESPONSE;
 use crate::events::failover::Failover;
 use crate::events::fault_log;
 use crate::notes::note::Note;
@@ -314,7 +315,14 @@ impl Run {
             if failover.leader.is_some() && leader.is_none() { ", but had no leader" } else { "" },
         );
         let Some(liveness) = &mut self.liveness else { return };
+        let last_error = liveness.demand.take().and_then(|demand| demand.last_error);
+        let may_have_served =
+            last_error.as_ref().is_some_and(|(_, error)| error.starts_with(UNUSUAL_RESPONSE));
         let mut finding = match (obligation, liveness.claims.minority_advice()) {
+            _ if may_have_served => {
+                let advice = "say in the store file whether its unusual response is `ok` or `fail`";
+                Finding::new(FindingKind::Undecided, format!("{message}; {advice}"))
+            }
             (Obligation::Claimed, _) => {
                 Finding::new(FindingKind::NotRecovered, message).named(MAJORITY_STALLED)
             }
@@ -324,7 +332,7 @@ impl Run {
                 Finding::new(FindingKind::Undecided, message).named(UNCLAIMED_STALL)
             }
         };
-        if let Some((node, error)) = liveness.demand.take().and_then(|demand| demand.last_error) {
+        if let Some((node, error)) = last_error {
             let node = self.names.name_of(node);
             finding.details.push(format!("the last write at {node}: {error}"));
         }

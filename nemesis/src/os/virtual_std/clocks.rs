@@ -132,9 +132,11 @@ pub(super) fn monotonic_time() -> Option<Duration> {
 /// Reads the wall clock, if it is virtual. As on a real one, no two readings are equal.
 pub(super) fn wall_time() -> Option<Duration> {
     read(|clocks, elapsed| {
+        let exact = clocks.wall_start + elapsed;
         let reading = match clocks.latest_wall {
-            Some((then, latest)) if then == elapsed => latest + Duration::from_nanos(1),
-            _ => clocks.wall_start + elapsed,
+            // A node that was paused reads an earlier time than the one before it.
+            Some((then, latest)) if then <= elapsed => exact.max(latest + Duration::from_nanos(1)),
+            _ => exact,
         };
         clocks.latest_wall = Some((elapsed, reading));
         reading

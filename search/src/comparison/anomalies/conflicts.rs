@@ -21,7 +21,7 @@ struct Snapshot {
 
 pub(super) fn find(history: &History, keys: &AccessesByKey<'_>, tally: &mut Tally) {
     let has_transactions = history.functions().any(|f| f == TRANSACTION);
-    if history.operations().any(is_conditional_update) {
+    if history.operations().any(|it| is_conditional_update(it) || it.is_mismatch()) {
         tally.look_for(if has_transactions { &[LostUpdate, WriteSkew] } else { &[LostUpdate] });
     }
     // The pairs of a transaction that only read a value, and one that replaced it.
@@ -54,10 +54,11 @@ pub(super) fn find(history: &History, keys: &AccessesByKey<'_>, tally: &mut Tall
     }
 }
 
-/// Returns whether `operation` is a compare-and-set, or a transaction that reads and writes a key.
+/// Returns whether `operation` is a compare-and-set that may have written, or a transaction that reads
+/// and writes a key.
 pub(super) fn is_conditional_update(operation: Operation<'_>) -> bool {
     if operation.f() != TRANSACTION {
-        return operation.f() == "cas";
+        return operation.f() == "cas" && !operation.is_mismatch();
     }
     let (reads, writes): (Vec<_>, Vec<_>) =
         steps(&operation.input()).partition(|step| step.is_read());

@@ -246,7 +246,9 @@ fn why_untested(kind: AnomalyKind, history: &History) -> Option<&'static str> {
 }
 
 pub(super) fn is_acknowledged_write(operation: Operation<'_>) -> bool {
-    succeeded(&operation) && !is_read(operation.f(), || operation.input())
+    succeeded(&operation)
+        && !operation.is_mismatch()
+        && !is_read(operation.f(), || operation.input())
 }
 
 fn has_observed(operation: &Operation<'_>) -> bool {

@@ -358,13 +358,13 @@ mod tests {
             })
         };
         for (leaders, target) in [(0, "n2"), (1, "leader")] {
-            let leaders = vec![json!({ "node": "n2", "term": 1, "at_ns": 0 }); leaders];
+            let leaders = vec![json!({ "node": "n2", "term": 1, "time_ns": 0 }); leaders];
             let faults = [span("kill", 1, 6), span("pause", 7, 9)];
             let coverage = json!({ "faults": faults, "leaders": leaders, "overlapping": 0, "successful_reads": 0 });
             let mut timeline = Timeline::of(&plan);
             timeline.follow(&serde_json::from_value(coverage).unwrap());
             let steps =
-                timeline.steps.iter().map(|it| (it.at().as_secs(), it.step.fault.to_string()));
+                timeline.steps.iter().map(|it| (it.at() / 1_000, it.step.fault.to_string()));
             let (kill, pause) = (format!("kill {target}"), format!("pause {target}"));
             assert_eq!(
                 Vec::from_iter(steps),

@@ -20,6 +20,7 @@ use base64::engine::general_purpose::STANDARD;
 use rashomon_checker::history::Value;
 use rashomon_harness::embedded::Attempt;
 use rashomon_harness::internal::client::connection::Connection;
+use rashomon_harness::internal::client::unchecked_refusal;
 use rashomon_harness::internal::client::{Endpoint, TIMEOUT, outcome_without_response};
 use rashomon_harness::internal::events::final_readers::FINAL_READERS;
 use rashomon_harness::internal::run_files::transcript;
@@ -46,8 +47,9 @@ const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The codes of the "wrong last sequence" errors, which a server sends instead of proposing or
 /// storing a message: see `checkMsgHeadersPreClusteredProposal` in nats-server's
-/// `jetstream_batching.go`, and `stream.go`.
-const WRONG_SEQUENCE_CODES: [i64; 2] = [10071, 10164];
+/// `jetstream_batching.go`, and `stream.go`. The second only means that another write is in flight.
+const WRONG_SEQUENCE_CODE: i64 = 10071;
+const CONTENTION_CODE: i64 = 10164;
 /// The error code for a key that has never been written.
 const NO_MESSAGE_CODE: i64 = 10037;
 
@@ -175,8 +177,9 @@ impl NatsConnection {
                     return Ok(Attempt::Mismatch { found: Some(value) });
                 }
                 match self.write(&key, &encode(new), Some(found.revision)).await? {
-                    true => Ok(Attempt::Done(operation.value.clone())),
-                    false => Ok(Attempt::Mismatch { found: None }),
+                    Written::Stored => Ok(Attempt::Done(operation.value.clone())),
+                    Written::AtOtherRevision => Ok(Attempt::Mismatch { found: None }),
+                    Written::Contended => Ok(unchecked_refusal()),
                 }
             }
             (f, _) => Ok(Attempt::Refused(format!("nats has no operation `{f}`"))),
@@ -220,8 +223,10 @@ impl NatsConnection {
     ) -> Result<Attempt, RequestFailure> {
         let Some(new) = new else { return Ok(Attempt::Done(output)) };
         match self.write(key, &new, Some(found.revision)).await? {
-            true => Ok(Attempt::Done(output)),
-            false => Ok(Attempt::Refused("a key has changed since it was read".into())),
+            Written::Stored => Ok(Attempt::Done(output)),
+            Written::AtOtherRevision | Written::Contended => {
+                Ok(Attempt::Refused("a key has changed since it was read".into()))
+            }
         }
     }
 
@@ -301,14 +306,13 @@ impl NatsConnection {
         parse_reply(&self.send_request(subject, request).await?)
     }
 
-    /// Writes a value, or deletes the key if `json` is empty. Returns `false` if the key is not at
-    /// `revision`.
+    /// Writes a value, or deletes the key if `json` is empty, provided that it is at `revision`.
     async fn write(
         &mut self,
         key: &str,
         json: &[u8],
         revision: Option<u64>,
-    ) -> Result<bool, RequestFailure> {
+    ) -> Result<Written, RequestFailure> {
         let mut headers = HeaderMap::new();
         if let Some(revision) = revision {
             headers.insert(EXPECTED_REVISION, revision.to_string());
@@ -327,13 +331,22 @@ impl NatsConnection {
     }
 }
 
+/// The definite outcome of a write.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Written {
+    Stored,
+    AtOtherRevision,
+    Contended,
+}
+
 /// Returns whether a write was stored, given JetStream's `response`. Returns an error if the
 /// outcome is indeterminate.
-fn was_write_stored(response: &Json, is_conditional: bool) -> Result<bool, RequestFailure> {
+fn was_write_stored(response: &Json, is_conditional: bool) -> Result<Written, RequestFailure> {
     let error = &response["error"];
     match error["err_code"].as_i64() {
-        None if error.is_null() && response["seq"].is_u64() => Ok(true),
-        Some(code) if is_conditional && WRONG_SEQUENCE_CODES.contains(&code) => Ok(false),
+        None if error.is_null() && response["seq"].is_u64() => Ok(Written::Stored),
+        Some(WRONG_SEQUENCE_CODE) if is_conditional => Ok(Written::AtOtherRevision),
+        Some(CONTENTION_CODE) if is_conditional => Ok(Written::Contended),
         // Any other error is indeterminate: the write may be in a Raft log that a later leader
         // commits.
         _ => Err(RequestFailure::Server(response.to_string())),
@@ -425,9 +438,9 @@ mod tests {
     fn only_a_wrong_sequence_error_proves_that_a_write_failed() {
         let error = |code: i64| json!({ "error": { "err_code": code }, "seq": 0 });
         for (response, is_conditional, expected) in [
-            (json!({ "seq": 7 }), true, Some(true)),
-            (error(10071), true, Some(false)),
-            (error(10164), true, Some(false)),
+            (json!({ "seq": 7 }), true, Some(Written::Stored)),
+            (error(10071), true, Some(Written::AtOtherRevision)),
+            (error(10164), true, Some(Written::Contended)),
             (error(10071), false, None),
             (error(10008), true, None),
             (error(10077), true, None),

@@ -29,6 +29,9 @@ impl RowCollector<'_> {
             });
         let mut groups: FxHashMap<_, Vec<u32>> = FxHashMap::default();
         for position in 0..self.rows.len() {
+            if self.is_mapped_success(&self.rows[position]) {
+                self.rows[position].value = ValueId::NIL;
+            }
             let row = self.rows[position];
             let Some(mut fields) = self.outcomes[position].filter(|_| row.client().is_some())
             else {
@@ -132,6 +135,16 @@ impl RowCollector<'_> {
             value if is_denied && self.is_written(value) => ResultKind::Written,
             _ => ResultKind::Other,
         }
+    }
+
+    /// Returns whether `row` completes an update with `true`, and the mapping makes `false` an outcome.
+    /// Then `true` is one too, and no result.
+    fn is_mapped_success(&self, row: &EventRow) -> bool {
+        self.mapping.has_type_aliases()
+            && row.kind == EventType::Ok
+            && self.builder.function_kind(row.f) == FunctionKind::Update
+            && self.builder.tables.values.get(row.value) == Value::Bool(true)
+            && self.mapping.type_alias(&Datum::Other(Value::Bool(false))).is_some()
     }
 
     /// Returns the status that the mapping gives to the result of `row` or to one of its members, and

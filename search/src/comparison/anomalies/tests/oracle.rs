@@ -72,6 +72,7 @@ fn writes(operation: Operation<'_>, key: &Value) -> Vec<Value> {
         }
         _ if key_of(operation) != *key => Vec::new(),
         "read" | "get" => Vec::new(),
+        "cas" if operation.output() == Value::Bool(false) => Vec::new(),
         "cas" => vec![items(&input)[1].clone()],
         _ => vec![input],
     }
@@ -93,7 +94,7 @@ fn reads(operation: Operation<'_>) -> BTreeMap<Value, Value> {
 
 /// Returns the keys and values on which a successful operation based its writes.
 fn replaced(operation: Operation<'_>) -> BTreeMap<Value, Value> {
-    if operation.f() == "cas" {
+    if operation.f() == "cas" && operation.output() != Value::Bool(false) {
         return BTreeMap::from([(key_of(operation), items(&operation.input())[0].clone())]);
     }
     reads(operation).into_iter().filter(|(key, _)| !writes(operation, key).is_empty()).collect()

@@ -4,10 +4,9 @@ use std::fmt;
 
 use rashomon_checker::history::Value;
 use rashomon_harness::embedded::Attempt;
-use rashomon_harness::internal::client::unchecked_refusal;
+use rashomon_harness::internal::client::{UNUSUAL_RESPONSE, unchecked_refusal};
 use rashomon_harness::internal::operation::transaction::TRANSACTION;
-use rashomon_harness::internal::system::client_state::ClientProblem;
-use rashomon_harness::internal::system::client_state::ProblemEffect;
+use rashomon_harness::internal::system::client_state::{ClientProblem, ProblemEffect};
 use rashomon_harness::operation::Operation;
 use rashomon_harness::plan::WorkloadName;
 use rashomon_nemesis::Node;
@@ -145,7 +144,8 @@ impl<'a> Rules<'a> {
         let Rules { file, workload, request, absence, .. } = *self;
         // Fails if no condition of the lists holds, and one cannot be evaluated.
         let matches = |list: &'static str, lists: &[&'a [Condition]]| {
-            let evaluate = if list == "ok" { Condition::confirms } else { Condition::evaluate };
+            let is_evidence = matches!(list, "ok" | "mismatch");
+            let evaluate = if is_evidence { Condition::confirms } else { Condition::evaluate };
             let mut found = Vec::new();
             let mut doubt = None;
             for condition in lists.iter().copied().flatten() {
@@ -202,9 +202,19 @@ impl<'a> Rules<'a> {
         let successes = matches("ok", &[&request.ok]);
         let is_cas = operation.expected_and_new().is_some();
         let mut is_comparison = false;
+        // A response that `fail` describes as closely may be contention.
+        let is_closest = |mismatch: &&Match| {
+            failures.iter().flatten().all(|failure| {
+                mismatch.condition.narrows(failure.condition)
+                    || !failure.condition.narrows(mismatch.condition)
+                        && !failure.condition.tests_body()
+            })
+        };
         let rejection = if let Some(redirect) = redirects?.first() {
             Some((*redirect, elsewhere()))
-        } else if let Some(mismatch) = matches("mismatch", &[&request.mismatch])?.first() {
+        } else if let Some(mismatch) =
+            matches("mismatch", &[&request.mismatch])?.iter().find(is_closest)
+        {
             is_comparison = true;
             Some((*mismatch, Attempt::Mismatch { found: None }))
         } else if let Some(failure) = failures?.first() {
@@ -238,15 +248,17 @@ impl<'a> Rules<'a> {
         }
         let attempt = match response.status {
             200..=299 if request.ok.is_empty() && !self.has_usual_form => {
-                return Err(ClientProblem {
+                let summary = response.summary();
+                let problem = ClientProblem {
                     what: UNUSUAL_FORM,
                     detail: format!(
-                        "as in {}; list it in `ok`, `fail`, `elsewhere` or `info` of `[{}]`",
-                        response.summary(),
+                        "as in {summary}; list it in `ok`, `fail`, `elsewhere` or `info` of `[{}]`",
                         file.table_name(operation)
                     ),
                     effect: ProblemEffect::Harmless,
-                });
+                };
+                let attempt = Attempt::Unsure(format!("{UNUSUAL_RESPONSE}: {summary}"));
+                return Ok(Classified { attempt, ..Classified::unusable(problem, response) });
             }
             200..=299 if request.ok.is_empty() => {
                 let attempt = self.outcome_of_success(operation, response)?;

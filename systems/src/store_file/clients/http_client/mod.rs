@@ -416,7 +416,10 @@ impl HttpConnection {
         }
         let version = request.version.as_ref().and_then(|version| version.text(&response));
         // A key that does not exist yet has version 0.
-        Ok(version.unwrap_or_else(|| "0".into()))
+        let version = version.or_else(|| found.is_nil().then(|| "0".into()));
+        version.ok_or_else(|| {
+            Attempt::Refused(format!("`version` of [read] is not in {}", response.summary()))
+        })
     }
 
     /// Like [`Self::send_and_classify`], with what the smoke test has learnt about absent keys.

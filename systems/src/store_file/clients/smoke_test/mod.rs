@@ -358,10 +358,20 @@ impl SmokeTest<'_> {
     /// row for another reason than a mismatch, although it serves reads in between.
     async fn compare_and_set(&mut self) -> Result<Option<MissingOperation>, SystemError> {
         let mut rejections = 0;
+        let mut first_mismatch = None;
         while let Err(why) = self.retry_until_definite(&cas(7, 8)).await? {
-            rejections += 1;
-            if mismatch::is_error_code(&why) || self.read_until(|_| true).await? != Value::Int(7) {
+            if why == mismatch::ANOTHER_VALUE || self.read_until(|_| true).await? != Value::Int(7) {
                 return Ok(None);
+            }
+            if !mismatch::is_error_code(&why) {
+                rejections += 1;
+            } else if first_mismatch.get_or_insert_with(Instant::now).elapsed() > VISIBILITY_TIMEOUT
+            {
+                // Otherwise every compare-and-set of the run would be a violation.
+                return Err(setup_error(
+                    "a compare-and-set that expects 7 is always a mismatch, although reads return 7: \
+                     check how it sends the expected value or version",
+                ));
             }
             if rejections == CAS_REJECTIONS {
                 let why = format!("the smoke test's `cas` failed with {why:?}");
@@ -610,7 +620,7 @@ mod tests {
             MockClient { hides_cas_failures: true, ..MockClient::default() },
         )
         .await;
-        assert!(lying.unwrap_err().contains("`fail` in `[cas]`"));
+        assert!(lying.unwrap_err().contains("`mismatch` in `[cas]`"));
         let skips_comparison = smoke_test_result(
             "register",
             MockClient { skips_comparison: true, ..MockClient::default() },
