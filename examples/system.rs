@@ -23,7 +23,8 @@ use rashomon_harness::system::{
     Applied, BoxFuture, Client, Cluster, Profile, System, SystemError, Unsettled, Unsuitable,
 };
 use rashomon_nemesis::{Action, FaultKinds, Node};
-use rashomon_report::{save, terminal::print};
+use rashomon_report::internal::run::terminal::print;
+use rashomon_report::save;
 
 /// The system under test.
 struct MySystem;

@@ -45,16 +45,17 @@
 
 #![allow(clippy::test_attr_in_doctest, reason = "the target `guide` of rashomon-campaign runs it")]
 
-mod cli;
-mod compare;
-mod doctor;
-mod exit;
-mod home;
-pub mod prelude;
+// From the bottom up: each module imports only earlier ones.
+mod exit; // The exit codes.
+pub mod prelude; // What a user's test imports.
+mod doctor; // Probes this machine.
+mod simulated_runs; // Connects the campaign runner to the simulator.
+mod compare; // Simulates comparisons, and rebuilds them from their files.
+mod serve; // The server behind `rashomon serve`.
+mod zoo; // Searches for the planted bugs.
+mod cli; // The subcommands and their flags.
 #[cfg(feature = "schema")]
-mod schema;
-mod simulated_runs;
-mod zoo;
+mod schema; // The JSON Schemas of the file formats.
 
 #[doc(hidden)]
 #[rustfmt::skip]

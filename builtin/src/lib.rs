@@ -3,9 +3,11 @@
 //!
 //! Only Rashomon's own crates use this one, and any release may change it.
 
-pub mod agree;
-pub mod profile;
-pub mod request;
-pub mod settings;
-pub mod trace;
-pub mod transactions;
+// From the bottom up: each module imports only earlier ones.
+pub mod values; // Values in a store and in a history.
+pub mod transactions; // The steps of transactions.
+pub mod request; // The request for an operation.
+pub mod profile; // What each store claims.
+pub mod settings; // The settings that a hunt varies.
+pub mod agree; // Whether the nodes have converged.
+pub mod trace; // Checks the nodes' traces.

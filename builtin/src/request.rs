@@ -1,5 +1,4 @@
-//! Converts operations to requests of the built-in stores, and converts values between their store
-//! form and their history form. Used by both HTTP and simulated clients.
+//! Converts operations to requests of the built-in stores, for both HTTP and simulated clients.
 
 use rashomon_checker::history::Value;
 use rashomon_harness::operation::Operation;
@@ -9,6 +8,7 @@ use rashomon_stores::kv::{self, Command, Op};
 use rashomon_stores::replica::Request;
 
 use super::transactions;
+use crate::values::store_value;
 
 /// Returns the request for `operation`, or `None` if the built-in stores do not support it.
 pub fn request(operation: &Operation, session: Option<Session>) -> Option<Request> {
@@ -37,28 +37,5 @@ pub fn key(operation: &Operation) -> kv::Key {
     match &operation.key {
         Some(Value::Text(name)) => name.clone(),
         _ => operation.key_name().into(),
-    }
-}
-
-/// Converts a history value to a store value.
-pub(crate) fn store_value(value: &Value) -> kv::Value {
-    match value {
-        Value::Nil => kv::Value::Null,
-        Value::Bool(flag) => kv::Value::Bool(*flag),
-        Value::Int(int) => kv::Value::Int(*int),
-        Value::Text(text) => kv::Value::Text(text.clone()),
-        Value::List(items) => kv::Value::list(items.iter().map(store_value)),
-        Value::Number(_) | Value::Map(_) => kv::Value::Text(value.to_string().into()),
-    }
-}
-
-/// Converts a store value to a history value.
-pub fn history_value(value: &kv::Value) -> Value {
-    match value {
-        kv::Value::Null => Value::Nil,
-        kv::Value::Bool(flag) => Value::Bool(*flag),
-        kv::Value::Int(int) => Value::Int(*int),
-        kv::Value::Text(text) => Value::Text(text.clone()),
-        kv::Value::List(items) => Value::list(items.iter().map(history_value)),
     }
 }

@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use rashomon_harness::internal::system::properties::PROGRESS_TIMEOUT;
 use rashomon_nemesis::internal::language::duration::parse_duration;
-use rashomon_stores::internal::catalogue::{Store, UnknownName};
+use rashomon_stores::internal::catalogue::Store;
 use rashomon_stores::internal::node::config::{QuorumSizes, Snapshots, Timing};
 use rashomon_stores::internal::raft::read::ReadMode;
 use rashomon_stores::internal::raft::settings::{Election, Settings};
+use rashomon_stores::internal::unknown_name::UnknownName;
 use rashomon_stores::node::Config;
 use rashomon_stores::replica::NodeId;
 

@@ -15,7 +15,7 @@ use rashomon_harness::operation::Operation;
 use rashomon_stores::internal::kv::transaction::Step;
 use rashomon_stores::kv;
 
-use super::request::{history_value, store_value};
+use crate::values::{history_value, store_value};
 
 /// Returns the transaction steps of `operation`, or `None` if it is a single-key operation or has
 /// an unsupported step.

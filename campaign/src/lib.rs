@@ -9,13 +9,14 @@
 //! rashomon = { package = "rashomon-campaign", path = "../rashomon/campaign" }
 //! ```
 
-mod options;
-mod output;
-pub mod prelude;
+// From the bottom up: each module imports only earlier ones.
+mod output; // Protects the user's files from being overwritten.
 #[expect(missing_debug_implementations, reason = "its types hold trait objects")]
-mod runner;
-mod rust_test;
-mod virtual_std;
+mod runner; // Executes many runs, and repeats and minimises their failures.
+mod options; // The options of a run that commands and tests share.
+mod rust_test; // `Test`, which runs a campaign within `cargo test`.
+mod virtual_std; // The macro that gives such a test virtual standard clocks.
+pub mod prelude; // What such a test imports.
 
 #[doc(hidden)]
 #[rustfmt::skip]

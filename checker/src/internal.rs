@@ -21,12 +21,13 @@ pub mod history {
     pub mod mismatch { pub use crate::history::mismatch::*; }
     pub mod operation { pub use crate::history::operation::*; }
     pub mod pairing { pub use crate::history::pairing::*; }
+    pub mod parsing { pub use crate::history::parsing::*; }
     pub mod read { pub use crate::history::read::*; }
-    pub mod value { pub use crate::history::value::*; }
     pub mod write { pub use crate::history::write::*; }
 }
 pub mod linearizability { pub use crate::linearizability::*; }
 pub mod model { pub use crate::model::*; }
+pub mod online { pub use crate::online::*; }
 #[cfg(feature = "program")]
 pub mod program { pub use crate::program::*; }
 pub mod recorder {

@@ -106,22 +106,23 @@
 //! `rayon`, `packed` adds `flate2` and `ruzstd`, `stream` adds `tempfile`, and `program` adds
 //! `rustix` and `tempfile`.
 
-mod collections;
-mod common;
-pub mod consistency;
-mod engines;
-mod explain;
-pub mod history;
-mod linearizability;
-mod model;
+// From the bottom up: each module imports only earlier ones.
+mod common; // Text, threads and sorting.
+pub mod history; // Events, operations and their file formats.
+mod model; // Sequential specifications.
+mod transactions; // Isolation levels.
+mod verifier; // Replays the orders that searches find, and imports none of them.
+mod engines; // The searches for a linearization.
+pub mod consistency; // The guarantees that are weaker than linearizability.
+mod collections; // Banks, sets, queues, logs, leases and watches.
+mod explain; // Minimal counterexamples, and their explanations.
+mod linearizability; // The check of a whole history.
+pub mod recorder; // Records typed operations in users' tests.
 #[cfg(feature = "stream")]
-mod online;
+mod online; // The check of a growing history.
 #[cfg(feature = "program")]
-mod program;
-pub mod recorder;
-mod transactions;
-pub mod verdict;
-mod verifier;
+mod program; // Models that are external programs.
+pub mod verdict; // The entry point, from a `Spec` and a history to a `Report`.
 
 #[doc(hidden)]
 #[rustfmt::skip]

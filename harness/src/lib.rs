@@ -27,26 +27,26 @@
 //! | [`embedded`] | stores that are Rust libraries |
 //! | [`judge`], [`results`] | the checked history, and the results |
 
-// From the bottom up: a module imports only those above it.
+// From the bottom up: each module imports only earlier ones.
+mod text; // Figures, and the files that users write.
+mod logs; // The severity and the templates of log lines.
+mod notes; // What a run records that cannot change its verdict.
+mod directory; // The directory of a run.
+pub mod operation; // Operations and their outcomes.
+mod retry; // Whether and where an operation is sent again.
+mod migrate; // Converts stored files to the current format.
+mod run_files; // A run's inputs, logs and secrets.
+mod workload; // Generators of operations, and the user's commands.
+mod events; // The faults and leaders in a history.
+pub mod plan; // Every choice of one run.
+pub mod results; // What a run has found.
+pub mod system; // The traits of a system under test.
+mod planning; // Turns a request into a plan.
 mod client; // Connections to a store's nodes.
 mod coordinator; // The decisions of a run, as a state machine.
-mod directory; // The directory of a run.
-pub mod embedded;
-mod events; // The faults and leaders in a history.
 pub mod judge; // Turns a history into results.
-mod logs; // The severity and the templates of log lines.
-mod migrate; // Converts stored files to the current format.
-mod notes; // What a run records that cannot change its verdict.
-pub mod operation; // Operations and their outcomes.
-pub mod plan; // Every choice of one run.
-mod planning; // Turns a request into a plan.
-pub mod results; // What a run has found.
-mod retry; // Whether and where an operation is sent again.
 pub mod run; // Drives the coordinator against a real system.
-mod run_files; // A run's inputs, logs and secrets.
-pub mod system; // The traits of a system under test.
-mod text; // Figures, and the files that users write.
-mod workload; // Generators of operations, and the user's commands. // Stores that are Rust libraries.
+pub mod embedded; // Stores that are Rust libraries.
 
 #[doc(hidden)]
 #[rustfmt::skip]

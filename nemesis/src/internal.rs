@@ -4,4 +4,3 @@
 pub mod inject { pub use crate::inject::*; }
 pub mod language { pub use crate::language::*; }
 pub mod os { pub use crate::os::*; }
-pub mod random { pub use crate::random::*; }

@@ -13,10 +13,10 @@
 //! which gives an [`Action`] on concrete links and nodes. Real processes and the simulator execute
 //! the same actions.
 
-mod inject;
-mod language;
-mod os;
-mod random;
+// From the bottom up: each module imports only earlier ones.
+mod language; // Faults, node selectors and schedules, written and random.
+mod os; // System calls, external commands and the clean-up journal.
+mod inject; // Faults on real networks, clocks, disks and processes.
 
 #[doc(hidden)]
 #[rustfmt::skip]
@@ -30,5 +30,5 @@ pub use language::fault::shutdown::Shutdown;
 pub use language::grudge::{Block, Direction, Grudge};
 pub use language::nodes::Node;
 pub use language::schedule::Schedule;
-pub use random::generate::{FaultKind, FaultKinds};
-pub use random::plan::FaultPlan;
+pub use language::schedule::random::generate::{FaultKind, FaultKinds};
+pub use language::schedule::random::plan::FaultPlan;

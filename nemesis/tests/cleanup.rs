@@ -13,10 +13,10 @@ use rand_chacha::ChaCha8Rng;
 use rashomon_nemesis::Node;
 use rashomon_nemesis::internal::inject::disk::fsync_faults::{FsyncFault, FsyncInjector};
 use rashomon_nemesis::internal::inject::disk::volume::Volume;
+use rashomon_nemesis::internal::inject::heal::heal;
 use rashomon_nemesis::internal::inject::hosts::Hosts;
-use rashomon_nemesis::internal::os::journal::heal::heal;
+use rashomon_nemesis::internal::inject::processes::process::{Launch, NodeProcess};
 use rashomon_nemesis::internal::os::journal::{CleanupJournal, MARK};
-use rashomon_nemesis::internal::os::process::{Launch, NodeProcess};
 use rashomon_prerequisite::{Need, has, leaked_loop_devices};
 
 /// Environment variable that makes this test binary act as a harness to be killed. Its value is the

@@ -13,9 +13,9 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use rashomon_checker::{Spec, VerdictKind};
 use rashomon_harness::internal::judge::coverage::{coverage, functions};
-use rashomon_report::internal::html::timeline::operations::Operations;
-use rashomon_report::internal::html::timeline::process_stride::stride;
-use rashomon_report::internal::html::{Page, render_page};
+use rashomon_report::internal::run::html::timeline::operations::Operations;
+use rashomon_report::internal::run::html::timeline::process_stride::stride;
+use rashomon_report::internal::run::html::{Page, render_page};
 use rustix::time::{ClockId, clock_gettime};
 
 fn main() {

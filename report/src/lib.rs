@@ -15,18 +15,12 @@
 //! [`Results`](rashomon_harness::results::Results) holds the data, and programs read it as JSON. To
 //! add an output format, add a module, and call it from [`save`] if every run should produce it.
 
-mod campaign;
-mod cases;
-mod comparison;
-mod document;
-mod finding;
-mod home;
-mod html;
-mod hunt;
-mod summary;
-pub mod terminal;
-mod topics;
-mod wording;
+// From the bottom up: each module imports only earlier ones.
+mod glossary; // The words and topics that `rashomon explain` defines.
+mod document; // The document model, and its writers for the terminal, Markdown and HTML.
+mod run; // The reports of one run.
+mod comparison; // The reports of a comparison.
+mod summary; // The reports of many runs: campaigns and hunts.
 
 #[doc(hidden)]
 #[rustfmt::skip]
@@ -34,15 +28,17 @@ pub mod internal;
 
 use std::io;
 
-use rashomon_checker::internal::common::text::one_line;
-use rashomon_checker::internal::verdict::counterexample::OperationLine;
-use rashomon_harness::internal::events::final_readers::FINAL_READERS;
 use rashomon_harness::internal::run_files::version::Versioned;
 use rashomon_harness::internal::text::text_file;
 use rashomon_harness::judge::Judged;
 use rashomon_harness::run::run_dir::RunDir;
 
-use crate::html::timeline::operations::Operations;
+use crate::run::html::timeline::operations::Operations;
+
+/// Renders results for the terminal.
+pub mod terminal {
+    pub use crate::run::terminal::print;
+}
 
 /// An error writing a report file.
 #[derive(Debug, thiserror::Error)]
@@ -56,19 +52,10 @@ pub struct SaveError(String, #[source] io::Error);
 pub fn save(judged: &Judged, directory: &RunDir) -> Result<(), SaveError> {
     let json = Versioned::new(&judged.results).to_pretty_json();
     let operations = Operations::of_run(&judged.history, &judged.results);
-    let page = html::render(&judged.results, &operations.with_messages(directory));
+    let page = run::html::render(&judged.results, &operations.with_messages(directory));
     for (path, contents) in [(directory.results(), json), (directory.report(), page.into())] {
         let replaced = text_file::replace(&path, contents);
         replaced.map_err(|error| SaveError(path.display().to_string(), error))?;
     }
     Ok(())
-}
-
-/// Returns the display name of the client that performed an operation.
-fn client_name(line: &OperationLine) -> String {
-    match (&line.client, line.process.checked_sub(FINAL_READERS)) {
-        (Some(name), _) => one_line(name),
-        (None, None) => format!("process {}", line.process),
-        (None, Some(reader)) => format!("final read {}", reader + 1),
-    }
 }

@@ -2,9 +2,9 @@
 //!
 //! Only Rashomon's own crates use this one, and any release may change it.
 
-// From the bottom up: a module imports only those above it.
-pub mod campaign; // The runs of fixed cells and seeds.
-pub mod comparison; // Measures stores side by side.
-pub mod hunt;
+// From the bottom up: each module imports only earlier ones.
 pub mod pool; // Works through tasks on several threads.
-pub mod triage; // The record of a run, known issues, and groups of violations. // Runs that follow from what earlier ones have reached.
+pub mod comparison; // Measures stores side by side.
+pub mod triage; // The record of a run, known issues, and groups of violations.
+pub mod campaign; // The runs of fixed cells and seeds.
+pub mod hunt; // Runs that follow from what earlier ones have reached.

@@ -8,26 +8,26 @@
 //! A run never depends on the system clock, thread scheduling, the order of addresses or hashes, or
 //! floating-point functions that differ between machines.
 
-mod faults;
+// From the bottom up: each module imports only earlier ones.
+mod faults; // Random faults and schedules.
+mod scenario; // Everything that a seed determines.
+mod world; // The simulated network, disks and clocks.
+mod output; // What a run records.
+mod run; // Drives the coordinator in that world.
+mod system; // The protocols that can be simulated.
+pub mod verdict; // Checks a run.
+mod search; // Runs many seeds, and minimises and replays scenarios.
 #[cfg(any(test, feature = "labs"))]
-mod labs;
-mod output;
-mod run;
-mod scenario;
-mod search;
-mod settings;
-mod system;
+mod labs; // The Raft lab tests of MIT's distributed systems course.
 #[cfg(test)]
 mod tests;
-pub mod verdict;
-mod world;
 
 #[doc(hidden)]
 #[rustfmt::skip]
 pub mod internal;
 
 pub use scenario::Scenario;
-pub use settings::Settings;
+pub use scenario::settings::Settings;
 pub use system::{Simulated, Subject};
 
 /// Runs many seeds.

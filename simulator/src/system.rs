@@ -9,8 +9,9 @@ use rashomon_harness::internal::plan::streams::{Stream, stream};
 use rashomon_harness::plan::Plan;
 use rashomon_harness::system::{Profile, Unsuitable};
 use rashomon_nemesis::{FaultKind, FaultKinds};
-use rashomon_stores::internal::catalogue::{Store, UnknownName};
+use rashomon_stores::internal::catalogue::Store;
 use rashomon_stores::internal::tuning::{Conditions, TuningError, Visitor};
+use rashomon_stores::internal::unknown_name::UnknownName;
 use rashomon_stores::replica::Replica;
 use rashomon_stores::witness::InvariantChecker;
 
@@ -18,9 +19,9 @@ use super::run::Run;
 use crate::faults::churn;
 use crate::faults::random_faults::RandomFault;
 use crate::output::recorded::{RecordOptions, Recorded};
+use crate::run::checkpoints::Checkpoints;
 use crate::scenario::Scenario;
 use crate::scenario::tuning::Tuning;
-use crate::search::checkpoints::Checkpoints;
 
 /// A system that scenarios can run against.
 pub trait Simulated: Sync {

@@ -51,7 +51,7 @@ use rashomon_harness::internal::run_files::version::{self, Versioned};
 use rashomon_nemesis::internal::os::shortage::{WANTED_OPEN_FILES, raise_open_file_limit};
 use rashomon_report::internal::document::look::{Detail, Look};
 use rashomon_report::internal::document::styled::Styled;
-use rashomon_report::internal::terminal::run_summary::printable;
+use rashomon_report::internal::run::terminal::run_summary::printable;
 use rashomon_search::campaign::plan::{Shard, ShardError};
 use serde::Serialize;
 

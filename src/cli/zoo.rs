@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use clap::Args;
 use rashomon_nemesis::internal::language::duration::parse_duration;
-use rashomon_stores::internal::catalogue::{Mutant, Store, UnknownName};
+use rashomon_stores::internal::catalogue::Store;
+use rashomon_stores::internal::mutant::Mutant;
+use rashomon_stores::internal::unknown_name::UnknownName;
 use serde::Serialize;
 
 use super::shared::signals::Signals;

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use rashomon_nemesis::Node;
 use rashomon_nemesis::internal::inject::link::Links;
+use rashomon_nemesis::internal::inject::processes::process::{Launch, NodeProcess};
 use rashomon_nemesis::internal::os::journal::CleanupJournal;
-use rashomon_nemesis::internal::os::process::{Launch, NodeProcess};
 
 use super::{Area, Failure, ProbeReport, ProbeResult};
 

@@ -8,8 +8,8 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use rashomon_nemesis::internal::inject::heal::{HealError, heal};
 use rashomon_nemesis::internal::os::journal::CleanupJournal;
-use rashomon_nemesis::internal::os::journal::heal::{HealError, heal};
 use rashomon_nemesis::internal::os::journal::identity::Identity;
 
 use super::Failure;

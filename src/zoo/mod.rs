@@ -27,7 +27,8 @@ use rashomon_simulator::internal::system::{Stores, StoresWithoutInvariants};
 use rashomon_simulator::internal::verdict::check::run_scenario;
 use rashomon_simulator::verdict::{CheckedRun, SeedError};
 use rashomon_simulator::{Scenario, Settings, Simulated};
-use rashomon_stores::internal::catalogue::{BugSymptom, Mutant, Store};
+use rashomon_stores::internal::catalogue::Store;
+use rashomon_stores::internal::mutant::{BugSymptom, Mutant};
 use serde::Serialize;
 
 use seed_search::{SeedSearchLimits, SeedSearchResult, find_lowest_failing_seed};

@@ -6,7 +6,7 @@ use rashomon_report::internal::document::terminal::to_plain_text;
 use rashomon_report::internal::document::text::Text;
 use rashomon_report::internal::document::{Block, Row};
 use rashomon_simulator::internal::output::labels;
-use rashomon_stores::internal::catalogue::{BugSymptom, Mutant};
+use rashomon_stores::internal::mutant::{BugSymptom, Mutant};
 
 use super::Report;
 

@@ -11,6 +11,7 @@ pub mod kv {
     pub mod transaction { pub use crate::kv::transaction::*; }
     pub mod value { pub use crate::kv::value::*; }
 }
+pub mod mutant { pub use crate::mutant::*; }
 pub mod node {
     pub mod config { pub use crate::node::config::*; }
     pub mod faults { pub use crate::node::faults::*; }
@@ -27,6 +28,7 @@ pub mod replica {
 }
 pub mod single { pub use crate::single::*; }
 pub mod tuning { pub use crate::tuning::*; }
+pub mod unknown_name { pub use crate::unknown_name::*; }
 pub mod witness {
     pub mod promise { pub use crate::witness::promise::*; }
 }

@@ -16,22 +16,26 @@
 //! The stores contain no test-specific logic except for *mutants*: planted bugs that are enabled by
 //! name and serve to test Rashomon itself. Each store lists them in its `mutants` module.
 
+// From the bottom up: each module imports only earlier ones.
 #[macro_use]
-mod planted;
+mod planted; // Marks a planted bug beside the correct protocol.
+mod unknown_name; // The error for a name that does not exist.
+mod mutant; // Describes a planted bug.
+mod node_id; // The number of a node.
+mod clock; // Hybrid, vector and dotted clocks.
+pub mod kv; // The replicated state.
+pub mod replica; // The interface of a protocol.
+mod single; // One node without replication.
+mod eventual; // Leaderless replication.
+mod paxos; // CASPaxos.
+mod raft; // Raft.
+mod catalogue; // The stores by name.
+mod observe; // Traces and snapshots.
+pub mod witness; // What a protocol's nodes report to the invariants.
+mod invariants; // What the simulator checks.
+pub mod node; // A protocol as a process, with an HTTP server and storage.
+mod tuning; // Builds a store's protocol with given timeouts and limits.
 
-mod catalogue;
-mod clock;
-mod eventual;
-mod invariants;
-pub mod kv;
-pub mod node;
-mod observe;
-mod paxos;
-mod raft;
-pub mod replica;
-mod single;
-mod tuning;
-pub mod witness;
 
 #[doc(hidden)]
 #[rustfmt::skip]

@@ -6,7 +6,7 @@ use std::time::Duration;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
-use crate::catalogue::{ClusterSizeError, Store, UnknownName};
+use crate::catalogue::{ClusterSizeError, Store};
 use crate::eventual::{self, Eventual, settings};
 use crate::invariants::RaftInvariants;
 use crate::invariants::eventual::EventualInvariants;
@@ -18,6 +18,7 @@ use crate::raft::settings::{Election, Settings};
 use crate::raft::{Options, Raft};
 use crate::replica::Replica;
 use crate::single::{self, Single};
+use crate::unknown_name::UnknownName;
 use crate::witness::{InvariantChecker, NoInvariants};
 
 /// The properties of a simulated run that constrain its node settings.

@@ -10,14 +10,18 @@
 // Some of the shared code is unused unless all databases are enabled, which need Linux.
 #![cfg_attr(not(all(feature = "databases", target_os = "linux")), allow(dead_code, unused_imports))]
 
-pub mod builtin;
-mod client;
-mod cluster;
-mod databases;
-mod maelstrom;
-mod programs;
-mod registry;
-mod store_file;
+// From the bottom up: each module imports only earlier ones.
+mod entry; // What the registry knows about one system.
+mod programs; // The files that the user's programs need.
+#[cfg(target_os = "linux")]
+mod settings; // The settings that all databases have.
+mod cluster; // Starts clusters, applies faults and detects crashes.
+mod client; // SQL, transactions and TLS.
+pub mod builtin; // The built-in stores as processes.
+mod databases; // One adapter for each database.
+mod store_file; // The stores that a `store.toml` describes.
+mod maelstrom; // Maelstrom nodes.
+mod registry; // Finds a system by its name.
 
 #[doc(hidden)]
 #[rustfmt::skip]

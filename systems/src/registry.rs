@@ -6,19 +6,7 @@ use rashomon_harness::system::System;
 
 use super::{databases, maelstrom, store_file};
 use crate::builtin::system::{EVENTUAL, PAXOS, RAFT, SINGLE};
-
-/// An entry in the registry of systems under test.
-#[derive(Clone, Copy, Debug)]
-pub struct SystemEntry {
-    /// The system's name on the command line.
-    pub name: &'static str,
-    /// A one-line description.
-    pub summary: &'static str,
-    /// The settings that may follow the name and a colon; empty if there are none.
-    pub settings: &'static str,
-    /// Creates the system from its full specification: the name and any settings.
-    pub(crate) make: fn(&str) -> Result<Arc<dyn System>, String>,
-}
+use crate::entry::{SystemEntry, needs_feature};
 
 /// All systems under test that this build supports.
 pub static ALL: &[SystemEntry] = &[
@@ -64,17 +52,6 @@ pub(super) const FEATURES: [(&str, &str); 9] = [
 pub fn omitted() -> impl Iterator<Item = &'static str> {
     let names = FEATURES.into_iter().map(|(name, _)| name);
     names.filter(|name| ALL.iter().all(|listed| listed.name != *name))
-}
-
-/// Returns the error for `what`, which needs a Cargo feature that is not enabled.
-pub(super) fn needs_feature(what: &str, feature: &str) -> String {
-    if !cfg!(target_os = "linux") {
-        return format!("{what} needs Linux");
-    }
-    format!(
-        "{what} is not part of this build; build with `--features {feature}`, or without \
-         `--no-default-features` to get every database"
-    )
 }
 
 /// An error for an unknown system or an invalid setting.

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use rashomon_harness::internal::run::virtual_time::VirtualTime;
-use rashomon_report::internal::campaign as report;
+use rashomon_report::internal::summary::campaign as report;
 use rashomon_report::internal::summary::page::Stage;
 use rashomon_search::campaign::earlier_runs::EarlierRuns;
 use rashomon_search::campaign::log::{Loaded, Log};

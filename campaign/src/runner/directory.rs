@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::SystemTime;
 
 use rashomon_harness::internal::directory::run_dir::utc;
-use rashomon_report::internal::campaign::report_directory;
+use rashomon_report::internal::summary::campaign::report_directory;
 use rashomon_search::campaign::basis::Basis;
 use rashomon_search::campaign::earlier_runs::EarlierRuns;
 use rashomon_search::campaign::log::Log;

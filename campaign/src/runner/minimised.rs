@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use rashomon_checker::internal::common::text::quote;
 use rashomon_harness::internal::judge::signature::Signature;
 use rashomon_harness::results::Results;
-use rashomon_report::internal::campaign::report_directory;
+use rashomon_report::internal::summary::campaign::report_directory;
 use rashomon_search::campaign::minimised::MinimisedRun;
 use rashomon_search::campaign::plan::Shard;
 use rashomon_search::campaign::summary::Summary;

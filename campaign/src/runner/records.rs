@@ -4,7 +4,7 @@ use std::error::Error;
 
 use rashomon_harness::internal::run::live::with_causes;
 use rashomon_harness::results::Results;
-use rashomon_report::internal::terminal::proof::counterexample_for_summary;
+use rashomon_report::internal::run::terminal::proof::counterexample_for_summary;
 use rashomon_search::triage::record::{Cell, Ending, Record};
 
 /// Builds the record of a run that has a verdict.

@@ -4,9 +4,9 @@ use std::path::{Path, PathBuf};
 
 use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_report::internal::campaign;
+use rashomon_report::internal::run::terminal::proof::counterexample_for_summary;
 use rashomon_report::internal::summary::SummaryView;
-use rashomon_report::internal::terminal::proof::counterexample_for_summary;
+use rashomon_report::internal::summary::campaign;
 use rashomon_search::campaign::earlier_runs::EarlierRuns;
 use rashomon_search::campaign::log::Loaded;
 use rashomon_search::campaign::plan::Shard;
@@ -57,7 +57,7 @@ impl Stored {
         let of_hunt = self.hunt_summary(summary, directories);
         let triaged = self.linked_summary(summary.clone(), directories);
         let of_campaign = || {
-            let mut view = rashomon_report::internal::campaign::view::view(
+            let mut view = rashomon_report::internal::summary::campaign::view::view(
                 &triaged,
                 Some(&place.display().to_string()),
             );
@@ -106,9 +106,10 @@ impl Stored {
     /// Returns the view of the hunt's `summary`, which links to the files that exist now.
     pub fn hunt_view(&self, summary: &summary::Summary, directories: &[PathBuf]) -> SummaryView {
         let store = self.plan.parts.first().map_or(String::new(), |part| part.cell.system());
-        let mut view = rashomon_report::internal::hunt::view::view(summary, &store, &|run| {
-            find_run(run, directories)
-        });
+        let mut view =
+            rashomon_report::internal::summary::hunt::view::view(summary, &store, &|run| {
+                find_run(run, directories)
+            });
         // A hunt's log names each run within its own shard.
         if directories.len() > 1 {
             view.move_links(|file| {

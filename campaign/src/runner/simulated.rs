@@ -8,7 +8,7 @@ use std::path::Path;
 use rashomon_harness::judge::Judged;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_report::internal::campaign::page_of;
+use rashomon_report::internal::summary::campaign::page_of;
 use rashomon_search::campaign::minimised::MinimisedRun;
 use rashomon_search::campaign::summary::Summary;
 use rashomon_search::triage::evidence::Line;

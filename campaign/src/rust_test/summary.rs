@@ -9,13 +9,13 @@ use rashomon_harness::internal::run_files::redaction::redact_output;
 use rashomon_harness::internal::text::figures::{count, many};
 use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_report::internal::campaign as report;
 use rashomon_report::internal::document::look::{Detail, Look};
 use rashomon_report::internal::document::styled::Styled;
-use rashomon_report::internal::finding::logs::last_distinct_lines;
-use rashomon_report::internal::hunt::reproduction_rate;
-use rashomon_report::internal::hunt::view::{other_violations, reproduction_text};
-use rashomon_report::internal::terminal::run_summary::printable;
+use rashomon_report::internal::run::finding::logs::last_distinct_lines;
+use rashomon_report::internal::run::terminal::run_summary::printable;
+use rashomon_report::internal::summary::campaign as report;
+use rashomon_report::internal::summary::hunt::reproduction_rate;
+use rashomon_report::internal::summary::hunt::view::{other_violations, reproduction_text};
 use rashomon_search::campaign::triaged::Triaged;
 use rashomon_search::triage::evidence::Evidence;
 use rashomon_search::triage::record::Ending;
@@ -42,7 +42,7 @@ pub(super) fn summarise(
     let CampaignResult { stored, triaged, repeated, reproduction, stage, saved } = result;
     parts.extend(saved.err().map(|error| format!("warning: {error}")));
     let mut verdict = triaged.summary.verdict;
-    let mut view = rashomon_report::internal::campaign::view::view(
+    let mut view = rashomon_report::internal::summary::campaign::view::view(
         &triaged,
         Some(&directory.display().to_string()),
     );
@@ -52,7 +52,7 @@ pub(super) fn summarise(
         parts.extend(entries.err().map(|error| format!("warning: {error}")));
         match write_page(
             directory,
-            &rashomon_report::internal::campaign::view::view(&triaged, None),
+            &rashomon_report::internal::summary::campaign::view::view(&triaged, None),
             &stored,
             stage,
         ) {

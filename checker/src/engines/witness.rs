@@ -4,8 +4,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::history::operation::{History, NEVER, OpId};
 use crate::model::built_in::Model;
+use crate::model::certificate_error::CertificateError;
 use crate::model::{Call, Part, Specification, Visitor};
-use crate::verifier::{self, Accepted, CertificateError, ClientStep};
+use crate::verifier;
+use crate::verifier::{Accepted, ClientStep};
 
 /// A valid order of the operations of a history.
 ///

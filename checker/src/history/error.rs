@@ -7,8 +7,8 @@ use std::fmt;
 use std::io;
 
 use super::event::Process;
-use super::formats::detect::Format;
-use super::records::fragment::Fragment;
+use super::fields::fragment::Fragment;
+use super::format::Format;
 use crate::common::text::truncate_after;
 
 /// A position in a file. Line and column are 1-based.

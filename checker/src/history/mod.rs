@@ -3,26 +3,30 @@
 //! A process may invoke a `txn` while its previous one is pending, which makes that one
 //! indeterminate. Transactions whose times are all 0 are ordered by their lines.
 
-mod editing;
-pub(crate) mod error;
+// From the bottom up: each module imports only earlier ones.
+pub(crate) mod value;
+pub(crate) mod mismatch;
 pub(crate) mod event;
 mod event_columns;
-pub(crate) mod formats;
 pub(crate) mod key_shard;
-pub(crate) mod loading;
-pub(crate) mod mismatch;
-pub(crate) mod operation;
-pub(crate) mod outline;
-pub(crate) mod pairing;
+pub(crate) mod format;
+pub(crate) mod fields;
+pub(crate) mod error;
+pub(crate) mod rows;
 pub(crate) mod parsing;
-pub(crate) mod read;
-pub(crate) mod records;
+pub(crate) mod loading;
+pub(crate) mod operation;
+mod editing;
 pub(crate) mod ties;
-pub(crate) mod value;
+pub(crate) mod pairing;
+pub(crate) mod records;
+pub(crate) mod formats;
+pub(crate) mod read;
+pub(crate) mod outline;
 pub(crate) mod write;
 
-pub use formats::detect::Format;
-pub use formats::mapping::Mapping;
+pub use fields::mapping::Mapping;
+pub use format::Format;
 pub use key_shard::Share;
 pub use value::Value;
 

@@ -9,7 +9,6 @@
 //! The columnar layout is private and typically takes 37 bytes per operation. [`Operation`] is a
 //! view of one row.
 
-use std::borrow::Borrow;
 use std::fmt;
 use std::sync::Arc;
 
@@ -18,10 +17,8 @@ use serde::{Deserialize, Serialize};
 
 use super::event::Event;
 use super::event_columns::{EventLineNumbers, EventTimestamps, RealTimeOrder};
-use super::formats::unused_fields::UnusedFields;
-use super::loading::batch::InternTables;
-use super::pairing::{HistoryBuilder, HistoryError};
-use super::records::reading::Reading;
+use super::rows::reading::Reading;
+use super::rows::unused_fields::UnusedFields;
 use super::value::Value;
 use super::value::intern::{ValueId, ValueTable};
 
@@ -213,34 +210,6 @@ impl OperationColumns {
 
 #[doc(hidden)]
 impl History {
-    /// Builds a history by pairing each process's invocations with their completions, in event
-    /// order.
-    ///
-    /// An invocation without a completion becomes `info`. Nothing is dropped: failed operations are
-    /// kept although they impose no constraints, and events of named processes are available from
-    /// [`History::named_events`].
-    ///
-    /// # Errors
-    ///
-    /// [`HistoryError`], with the line number, if the events of a process are not well-formed.
-    pub fn from_events(events: &[Event]) -> Result<Self, HistoryError> {
-        History::from_stream(&mut events.iter())
-    }
-
-    /// Like [`from_events`](Self::from_events), but reads from an iterator, so that the events need
-    /// not all be in memory.
-    pub(crate) fn from_stream<E: Borrow<Event>>(
-        events: &mut dyn Iterator<Item = E>,
-    ) -> Result<Self, HistoryError> {
-        let mut tables = InternTables::new();
-        let mut pairing = HistoryBuilder::default();
-        for event in events {
-            let row = tables.intern_event(event.borrow());
-            pairing.add_event(&row, &tables)?;
-        }
-        Ok(pairing.finish(tables))
-    }
-
     /// Returns the number of operations.
     pub fn len(&self) -> usize {
         self.columns.process.len()

@@ -9,15 +9,16 @@ use std::io::BufRead;
 use std::sync::Arc;
 
 use super::event::{Event, EventType, Process};
-use super::formats::detect::{Format, HEAD_BYTES};
-use super::formats::mapping::Mapping;
-use super::loading::batch::{EventRow, InternTables, InternedProcess};
+use super::fields::mapping::Mapping;
+use super::format::Format;
+use super::formats::detect::HEAD_BYTES;
 use super::operation::{History, OpId, Outcome};
 use super::pairing::HistoryBuilder;
 use super::parsing::edn::EdnParser;
 use super::parsing::json::JsonParser;
 use super::parsing::syntax::{MAX_ITEMS, ParserBuffers};
 use super::read::{Loaded, can_stream_by_line};
+use super::rows::batch::{EventRow, InternTables, InternedProcess};
 use super::value::Value;
 use super::value::intern::{NameId, ValueId};
 

@@ -2,16 +2,17 @@
 //!
 //! A process has at most one pending operation, so that is the only state kept per process.
 
+use std::borrow::Borrow;
 use std::collections::hash_map::Entry;
 use std::sync::Arc;
 
 use rustc_hash::FxHashMap;
 
-use super::event::EventType;
+use super::event::{Event, EventType};
 use super::key_shard::KeyShardAssigner;
-use super::loading::batch::{EventRow, InternTables};
-use super::loading::event_builder::is_built_in_function;
 use super::operation::{History, NEVER, NO_NODE, OpId, Outcome, Place};
+use super::rows::batch::{EventRow, InternTables};
+use super::rows::event_builder::is_built_in_function;
 use super::value::Value;
 use super::value::intern::{NameId, ValueId};
 use crate::common::text::one_line;
@@ -577,6 +578,37 @@ impl CompactNameIds {
         self.ids[name.0 as usize] = id;
         names.push(Arc::clone(tables.names.get(name)));
         Ok(id)
+    }
+}
+
+#[doc(hidden)]
+impl History {
+    /// Builds a history by pairing each process's invocations with their completions, in event
+    /// order.
+    ///
+    /// An invocation without a completion becomes `info`. Nothing is dropped: failed operations are
+    /// kept although they impose no constraints, and events of named processes are available from
+    /// [`History::named_events`].
+    ///
+    /// # Errors
+    ///
+    /// [`HistoryError`], with the line number, if the events of a process are not well-formed.
+    pub fn from_events(events: &[Event]) -> Result<Self, HistoryError> {
+        History::from_stream(&mut events.iter())
+    }
+
+    /// Like [`from_events`](Self::from_events), but reads from an iterator, so that the events need
+    /// not all be in memory.
+    pub(crate) fn from_stream<E: Borrow<Event>>(
+        events: &mut dyn Iterator<Item = E>,
+    ) -> Result<Self, HistoryError> {
+        let mut tables = InternTables::new();
+        let mut pairing = HistoryBuilder::default();
+        for event in events {
+            let row = tables.intern_event(event.borrow());
+            pairing.add_event(&row, &tables)?;
+        }
+        Ok(pairing.finish(tables))
     }
 }
 

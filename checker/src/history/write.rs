@@ -3,7 +3,7 @@
 use std::io::{self, Write};
 
 use super::event::Event;
-use super::formats::detect::Format;
+use super::format::Format;
 use super::formats::{edn_writer, jsonl};
 use crate::history::formats::rash::writer;
 

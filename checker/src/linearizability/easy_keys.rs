@@ -6,10 +6,11 @@ use crate::common::threads;
 use crate::engines::witness;
 use crate::history::operation::{History, OpId};
 use crate::model::budget::Budget;
+use crate::model::certificate_error::CertificateError;
 use crate::model::objects::kv::{Kv, RecordedOperation, decode_key};
 use crate::model::problem::{Engine, Outcome, Problem};
 use crate::model::{CallsOfKey, Part, Specification};
-use crate::verifier::{Accepted, CertificateError};
+use crate::verifier::Accepted;
 
 /// The objects that are already proved linearizable.
 #[derive(Default)]

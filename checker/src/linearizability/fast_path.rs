@@ -17,9 +17,10 @@ use crate::history::operation::{History, OpId};
 use crate::model::Specification;
 use crate::model::budget::Budget;
 use crate::model::built_in::Model;
+use crate::model::certificate_error::CertificateError;
 use crate::model::objects::cas_register::{CasRegister, RegisterDecoder};
 use crate::model::problem::Engine;
-use crate::verifier::{CertificateError, verify_history};
+use crate::verifier::verify_history;
 
 /// Tries to prove `history` linearizable as a single register with unique values. Returns `None` if
 /// that fails, in which case the caller runs the full check.

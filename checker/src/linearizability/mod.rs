@@ -23,10 +23,11 @@ use crate::history::operation::History;
 use crate::history::value::Value;
 use crate::model::budget::Budget;
 use crate::model::built_in::Model;
+use crate::model::certificate_error::CertificateError;
 use crate::model::objects::kv;
 use crate::model::problem::{Engine, Outcome};
 use crate::model::{ModelError, Part, Specification, Visitor};
-use crate::verifier::{Accepted, CertificateError};
+use crate::verifier::Accepted;
 use easy_keys::Proved;
 use verdict::{Bound, Examined, Verdict};
 

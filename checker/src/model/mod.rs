@@ -12,11 +12,14 @@
 pub mod budget;
 pub mod built_in;
 pub mod cause;
+pub mod certificate_error;
 pub(crate) mod etcd;
 pub(crate) mod inference;
 pub(crate) mod interned;
 pub(crate) mod objects;
 pub mod problem;
+#[cfg(feature = "program")]
+pub mod program_error;
 pub(crate) mod record;
 pub(crate) mod sequential;
 pub(crate) mod user_model_adapter;
@@ -343,11 +346,11 @@ pub enum ModelError {
     },
     /// The verifier rejected the order that the search found. This is a bug in the checker.
     #[error(transparent)]
-    Rejected(Box<crate::verifier::CertificateError>),
+    Rejected(Box<crate::model::certificate_error::CertificateError>),
     /// An external model program failed.
     #[cfg(feature = "program")]
     #[error(transparent)]
-    Program(#[from] crate::program::ProgramError),
+    Program(#[from] crate::model::program_error::ProgramError),
 }
 
 /// Callback that receives the per-key sub-histories of a history. It is a trait because it must be

@@ -17,9 +17,9 @@ use rustc_hash::{FxBuildHasher, FxHashMap};
 
 use super::Specification;
 use super::sequential::SequentialModel;
+use crate::common::debug_text::WrittenStrings;
 use crate::history::operation::History;
 use crate::model::record::OperationRecord;
-use crate::recorder::debug_text::WrittenStrings;
 
 /// Id of the empty set of states.
 const EMPTY_SET: u32 = u32::MAX;

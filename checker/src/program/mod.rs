@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{Pid, Signal, kill_process_group};
 
+use crate::model::program_error::ProgramError;
 use standard_error::{Log, StandardError};
 
 /// Timeout for each response.
@@ -28,11 +29,6 @@ const MAX_LINE_BYTES: usize = 64 << 20;
 /// Maximum number of standard error lines, and of characters per line, shown in an error.
 const MAX_STDERR_LINES_SHOWN: usize = 12;
 const MAX_CHARACTERS_SHOWN: usize = 300;
-
-/// Error from starting or communicating with an external program.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct ProgramError(String);
 
 impl ProgramError {
     /// Appends `request`, the request that the program was handling when it failed, to the error

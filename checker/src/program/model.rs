@@ -23,15 +23,18 @@ use serde_json::{Value as Json, json};
 use crate::engines::options::Options;
 use crate::engines::witness::Witness;
 use crate::history::operation::{History, OpId, Operation, Outcome};
-use crate::history::value::{Value, exact_json};
+use crate::history::parsing::exact_json;
+use crate::history::value::Value;
 use crate::linearizability::examine_parts;
 use crate::linearizability::verdict::Examined;
 use crate::model::budget::{Limit, Resource};
+use crate::model::certificate_error::CertificateError;
+use crate::model::program_error::ProgramError;
 use crate::model::sequential::SequentialModel;
 use crate::model::user_model_adapter::Machine;
 use crate::model::{Call, Part, group_by_key};
-use crate::program::{Program, ProgramError};
-use crate::verifier::{Accepted, CertificateError, verify_history};
+use crate::program::Program;
+use crate::verifier::{Accepted, verify_history};
 
 /// Prefetch window: when the model program is asked about one operation, it is also asked about
 /// the concurrent ones among this many earlier and later operations, in invocation order.

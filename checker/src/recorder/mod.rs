@@ -7,7 +7,6 @@
 //! A common mistake is to treat a timeout as a failure, although the write may still take effect.
 //! Here an operation that is never completed is *indeterminate*, as is one whose future is dropped.
 
-pub(crate) mod debug_text;
 mod finished_keys;
 mod guarantees;
 mod json;

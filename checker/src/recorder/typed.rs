@@ -9,7 +9,8 @@ use indexmap::IndexMap;
 use rustc_hash::{FxBuildHasher, FxHashMap};
 
 use super::replay::{ModelReplay, Tested};
-use super::{RecordedOperation, RecordedOutcome, debug_text};
+use super::{RecordedOperation, RecordedOutcome};
+use crate::common::debug_text;
 use crate::engines::options::Options;
 use crate::engines::witness::Witness;
 use crate::explain::Explanation;
@@ -18,10 +19,11 @@ use crate::history::operation::{History, NEVER, OpId, Outcome};
 use crate::history::value::Value;
 use crate::linearizability::examine_parts;
 use crate::linearizability::verdict::{Bound, Verdict};
+use crate::model::certificate_error::CertificateError;
 use crate::model::sequential::SequentialModel;
 use crate::model::user_model_adapter::{Machine, OpWithResult};
 use crate::model::{Call, Part};
-use crate::verifier::{CertificateError, verify_history};
+use crate::verifier::verify_history;
 
 /// A history whose operations and results are Rust values.
 #[derive(Clone, Debug)]

@@ -10,9 +10,9 @@ use crate::history::pairing::HistoryError;
 use crate::history::read::LoadError;
 use crate::history::records::numbering::in_records;
 use crate::model::ModelError;
+use crate::model::certificate_error::CertificateError;
 use crate::model::problem::Engine;
 use crate::transactions::input::error::InvalidHistory;
-use crate::verifier::CertificateError;
 use crate::verifier::transactions::Contradiction;
 
 /// The advice for any log that is not read as it is meant.

@@ -17,21 +17,20 @@ use crate::consistency::clocks::Clocks;
 use crate::consistency::options;
 use crate::engines::options::Options;
 use crate::history::error::{Problem, ReadError};
-use crate::history::formats::detect::Format;
-use crate::history::formats::mapping::Mapping;
+use crate::history::fields::mapping::Mapping;
+use crate::history::format::Format;
+use crate::history::formats::whole_text::Interpretation;
 use crate::history::key_shard::Share;
-use crate::history::loading::decode::read_into_memory;
 use crate::history::loading::rotated::Rotated;
 use crate::history::operation::History;
-use crate::history::parsing::whole_text::Interpretation;
+use crate::history::read::decode::read_into_memory;
 use crate::history::read::{LoadError, Loaded, ReadOptions, load_interpreted};
 use crate::model::built_in::{Model, UpdateResults};
+#[cfg(feature = "program")]
+use crate::program::model::ModelProgram;
 use crate::transactions::elle_models::ElleLevel;
 use crate::transactions::input::read::{self, is_compact_text};
 use crate::transactions::level::{Isolation, Level, Order};
-
-#[cfg(feature = "program")]
-use crate::program::model::ModelProgram;
 
 /// Number of bytes at the start of a history that are examined for the compact text format.
 const PEEKED_BYTES: u64 = 4096;

@@ -87,7 +87,7 @@ fn each_flag_of_a_doubt_or_a_hint_gives_its_verdict() {
         (r#"write 1 null; read null 1; write null null; read null "nil""#, Unknown, either),
         (r#"write 1 null; read null "red\u0020wine""#, Violation, &[]),
         // Results of updates
-        ("put 1 null; put 2 1; put 3 1; get null 3", Unknown, reverse),
+        ("put 5 null; put 6 5; put 7 5; get null 7", Unknown, reverse),
         (r#"write "a" null; write "b" "a"; write "c" "a"; read null "c""#, Unknown, reverse),
         (
             r#"put "a" null; put "b" "a"; delete null true; delete null true; get null null"#,

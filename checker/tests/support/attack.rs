@@ -9,7 +9,7 @@ use rand_chacha::ChaCha8Rng;
 use rashomon_checker::history::{Format, Mapping, Value};
 use rashomon_checker::internal::engines::brute;
 use rashomon_checker::internal::history::event::{Event, EventType, Process};
-use rashomon_checker::internal::history::loading::decode::read_text;
+use rashomon_checker::internal::history::read::decode::read_text;
 use rashomon_checker::internal::history::read::{
     ReadOptions, load_mapped, load_reader, read_bytes_with,
 };

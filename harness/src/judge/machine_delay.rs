@@ -18,9 +18,13 @@ const BUSY_P99_NS: u64 = 150_000_000;
 /// Quantiles of the time that a thread had to wait for a CPU during the workload, in nanoseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MachineDelay {
+    /// The median.
     pub p50_ns: u64,
+    /// The 90th percentile.
     pub p90_ns: u64,
+    /// The 99th percentile.
     pub p99_ns: u64,
+    /// The maximum.
     pub max_ns: u64,
 }
 

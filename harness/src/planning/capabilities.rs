@@ -9,8 +9,8 @@ use rashomon_checker::internal::verdict::finding::FindingKind;
 use rashomon_nemesis::internal::language::directive::Directive;
 use rashomon_nemesis::internal::language::fault::Fault;
 use rashomon_nemesis::internal::language::schedule::Step;
+use rashomon_nemesis::internal::language::schedule::random::disk_faults::DiskFaults;
 use rashomon_nemesis::internal::os::tool::{self, can_mount_volumes};
-use rashomon_nemesis::internal::random::disk_faults::DiskFaults;
 use rashomon_nemesis::{
     FaultKind, FaultKinds, FaultPlan, LinkFault, Node, NodeFault, Schedule, Shutdown,
 };

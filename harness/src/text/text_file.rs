@@ -6,7 +6,7 @@ use std::io::{self, Write};
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 
-use rashomon_checker::internal::history::loading::decode::read_text;
+use rashomon_checker::internal::history::read::decode::read_text;
 
 /// Returns the text of a file, decoded as by [`read_text`].
 ///

@@ -4,8 +4,8 @@
 #[cfg(target_os = "linux")]
 use crate::inject::clock::{ClockError, ProcessClock, is_exiting};
 use crate::inject::injector::InjectError;
+use crate::inject::processes::process::NodeProcess;
 use crate::language::fault::node_fault::NodeFault;
-use crate::os::process::NodeProcess;
 
 /// Number of attempts to change a clock. An `exec` replaces the memory that is being patched, and a
 /// throttled process may be stopped in the code to be patched.
@@ -106,10 +106,10 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
+    use crate::inject::processes::child::SpawnEnvironment;
+    use crate::inject::processes::process::Launch;
     use crate::inject::supervisor::Supervisor;
     use crate::language::nodes::Node;
-    use crate::os::child::SpawnEnvironment;
-    use crate::os::process::Launch;
 
     #[tokio::test]
     async fn a_jump_in_either_direction_outlasts_the_shell_that_launches_a_node() {

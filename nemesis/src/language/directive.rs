@@ -205,8 +205,8 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::language::schedule::random::plan::FaultPlan;
     use crate::language::schedule::{Schedule, Step};
-    use crate::random::plan::FaultPlan;
 
     fn schedule(text: &str) -> Schedule {
         text.parse().expect(text)

@@ -2,18 +2,13 @@
 
 #[cfg(target_os = "linux")]
 pub(crate) mod architecture;
-pub(crate) mod child;
-pub mod connection_watch;
-pub(crate) mod crash_signal;
 pub mod exchange;
-pub mod guest;
 pub mod journal;
 #[cfg(target_os = "linux")]
 pub(crate) mod mappings;
 pub mod memory;
 #[cfg(target_os = "linux")]
 pub(crate) mod open_sockets;
-pub mod process;
 pub mod process_group;
 pub(crate) mod process_set;
 pub mod proxy_variables;
@@ -24,6 +19,8 @@ pub mod seccomp;
 pub mod shortage;
 #[cfg(target_os = "linux")]
 pub(crate) mod socket_options;
+#[cfg(target_os = "linux")]
+pub(crate) mod thread;
 pub mod thread_tags;
 #[cfg_attr(not(target_os = "linux"), allow(dead_code, reason = "only Linux runs the tools"))]
 pub mod tool;

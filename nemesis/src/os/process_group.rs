@@ -29,7 +29,7 @@ impl ProcessGroup {
 
     /// Returns the group of a child that was started with `process_group(0)`. `leader` is `None` if
     /// the child has been reaped, and the group then gets no signals.
-    pub(super) fn led_by(leader: Option<Pid>) -> Self {
+    pub(crate) fn led_by(leader: Option<Pid>) -> Self {
         ProcessGroup { id: leader }
     }
 
@@ -39,7 +39,7 @@ impl ProcessGroup {
     }
 
     /// Sends SIGKILL to every process in the group, without waiting.
-    pub(super) fn kill(&mut self) {
+    pub(crate) fn kill(&mut self) {
         self.signal(Signal::KILL);
         self.id = None;
     }

@@ -11,8 +11,6 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::process::{Child, Command};
 
-#[cfg(target_os = "linux")]
-use crate::inject::hosts::confinement::Confinement;
 use crate::os::process_group::ProcessGroup;
 
 /// Maximum number of bytes that are kept of each output stream. Older output is dropped.
@@ -45,7 +43,7 @@ pub enum CommandError {
 /// a new process group, which is killed on a timeout or if the future is dropped.
 #[derive(Clone, Copy, Debug)]
 #[cfg_attr(not(target_os = "linux"), allow(dead_code, reason = "only Linux needs every variant"))]
-pub(super) enum Background {
+pub(crate) enum Background {
     /// They keep running if the command succeeds, and their output is discarded.
     KeptOnSuccess,
     /// They are killed when the command exits.
@@ -68,11 +66,11 @@ impl Background {
 
 /// How to run a command.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Options<'a> {
-    pub(super) timeout: Duration,
+pub(crate) struct Options<'a> {
+    pub(crate) timeout: Duration,
     /// The standard input. Without it, the command reads `/dev/null`.
-    pub(super) input: Option<&'a str>,
-    pub(super) background: Background,
+    pub(crate) input: Option<&'a str>,
+    pub(crate) background: Background,
 }
 
 /// Runs `command` in a new process group until it exits, and returns its standard output. Ctrl-C
@@ -86,50 +84,6 @@ pub(super) struct Options<'a> {
 pub async fn run(command: &mut Command, timeout: Duration) -> Result<Vec<u8>, CommandError> {
     let options = Options { timeout, input: None, background: Background::KeptOnSuccess };
     stdout_on_success(Running::start(command, options)?.wait().await?)
-}
-
-/// Like [`run`], but in the container of the process `pid`. Ends the command's background processes.
-///
-/// # Errors
-/// Fails like [`run`], or if the process `pid` has exited.
-#[cfg(target_os = "linux")]
-pub async fn run_beside(
-    pid: u32,
-    confinement: &Confinement,
-    command: std::process::Command,
-    timeout: Duration,
-) -> Result<Vec<u8>, CommandError> {
-    let options = Options { timeout, input: None, background: Background::Killed };
-    let start =
-        move |confined: std::process::Command| Running::start(&mut confined.into(), options);
-    let confinement = confinement.clone();
-    let (mut sender, receiver) = tokio::sync::oneshot::channel();
-    // The container cannot finish exiting until the command is reaped. That must not depend on the
-    // caller, which may be waiting for the container, so the command gets a thread of its own.
-    let run = move || {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let output = runtime.map_err(CommandError::from).and_then(|runtime| {
-            runtime.block_on(async {
-                let mut running = confinement.spawn_beside(pid, command, start)?;
-                let output = tokio::select! {
-                    output = running.wait() => output,
-                    () = sender.closed() => Err(io::Error::from(ErrorKind::Interrupted).into()),
-                };
-                running.group = None;
-                // An error means that the command has been reaped.
-                let _ = running.child.kill().await;
-                output
-            })
-        });
-        let _ = sender.send(output);
-    };
-    std::thread::Builder::new().name("command".into()).spawn(run)?;
-    let mut output = receiver.await.map_err(io::Error::other)??;
-    if !output.status.success() {
-        // A health check may report its failure on either stream.
-        output.stderr.splice(..0, output.stdout.drain(..));
-    }
-    stdout_on_success(output)
 }
 
 /// Like [`run`], but blocks the thread. It is meant for the preparation of a run, so the command
@@ -167,7 +121,7 @@ pub(super) fn output_blocking(
     })
 }
 
-fn stdout_on_success(output: Output) -> Result<Vec<u8>, CommandError> {
+pub(crate) fn stdout_on_success(output: Output) -> Result<Vec<u8>, CommandError> {
     let Output { status, stdout, stderr } = output;
     if status.success() {
         return Ok(stdout);
@@ -178,15 +132,15 @@ fn stdout_on_success(output: Output) -> Result<Vec<u8>, CommandError> {
 
 /// A command that has been started. Dropping it kills the command without waiting, because a process
 /// that is blocked on a frozen disk does not exit.
-struct Running<'a> {
+pub(crate) struct Running<'a> {
     /// Declared before `child`, so that on drop the group is killed before its leader is reaped.
-    group: Option<ProcessGroup>,
-    child: Child,
+    pub(crate) group: Option<ProcessGroup>,
+    pub(crate) child: Child,
     options: Options<'a>,
 }
 
 impl<'a> Running<'a> {
-    fn start(command: &mut Command, options: Options<'a>) -> io::Result<Self> {
+    pub(crate) fn start(command: &mut Command, options: Options<'a>) -> io::Result<Self> {
         let stdin = if options.input.is_some() { Stdio::piped() } else { Stdio::null() };
         command.stdin(stdin).stdout(Stdio::piped()).stderr(Stdio::piped());
         if matches!(options.background, Background::Unmanaged) {
@@ -198,7 +152,7 @@ impl<'a> Running<'a> {
     }
 
     /// Writes the command's input and reads its output until it is complete.
-    async fn wait(&mut self) -> Result<Output, CommandError> {
+    pub(crate) async fn wait(&mut self) -> Result<Output, CommandError> {
         let Options { timeout, input, background } = self.options;
         let child = &mut self.child;
         let stdin = child.stdin.take();

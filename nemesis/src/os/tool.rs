@@ -55,12 +55,12 @@ fn is_real_root() -> bool {
     is_initial_namespace && rustix::process::geteuid().is_root()
 }
 
+/// The variable that names the directory of a sandbox without namespaces to the processes in it.
+pub(crate) const DIRECTORY_VARIABLE: &str = "RASHOMON_NODE_FILES";
+
 /// Returns whether this process is in a sandbox that lacks namespaces.
 pub fn lacks_namespaces() -> bool {
-    #[cfg(target_os = "linux")]
-    return !crate::inject::hosts::loopback::sandbox::has_namespaces();
-    #[cfg(not(target_os = "linux"))]
-    false
+    std::env::var_os(DIRECTORY_VARIABLE).is_some()
 }
 
 /// Returns whether nodes can get disks of their own. Otherwise power loss is simulated.

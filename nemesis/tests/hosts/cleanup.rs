@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use rashomon_nemesis::internal::inject::hosts::sandbox::sandbox;
 use rashomon_nemesis::internal::inject::hosts::{self, Hosts, HostsError};
 use rashomon_nemesis::internal::inject::injector::Injector;
-use rashomon_nemesis::internal::os::process::{Launch, NodeProcess};
+use rashomon_nemesis::internal::inject::processes::process::{Launch, NodeProcess};
 use rashomon_nemesis::{Action, Node};
 use rashomon_prerequisite::{Need, has};
 

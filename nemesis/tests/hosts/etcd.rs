@@ -8,7 +8,7 @@ use rashomon_nemesis::internal::inject::hosts::Hosts;
 use rashomon_nemesis::internal::inject::injector::outcome::Outcome;
 use rashomon_nemesis::internal::inject::injector::{InjectError, Injector};
 use rashomon_nemesis::internal::inject::link::LinkImpact;
-use rashomon_nemesis::internal::os::process::{Launch, NodeProcess};
+use rashomon_nemesis::internal::inject::processes::process::{Launch, NodeProcess};
 use rashomon_nemesis::{Action, Node};
 use serde_json::{Value, json};
 

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use rashomon_nemesis::internal::inject::hosts::Hosts;
 use rashomon_nemesis::internal::inject::injector::Injector;
+use rashomon_nemesis::internal::inject::processes::process::{Launch, NodeProcess};
 use rashomon_nemesis::internal::language::fault::node_fault::KeptFaults;
-use rashomon_nemesis::internal::os::process::{Launch, NodeProcess};
 use rashomon_nemesis::{Node, NodeFault, Percent};
 
 use crate::support::sandboxed;

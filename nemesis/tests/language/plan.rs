@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use rand::Rng;
 use rashomon_nemesis::internal::language::fault::Fault;
 use rashomon_nemesis::internal::language::schedule::Step;
-use rashomon_nemesis::internal::random::swarm::Mixture;
+use rashomon_nemesis::internal::language::schedule::random::swarm::Mixture;
 use rashomon_nemesis::{FaultKind, FaultKinds, FaultPlan, Schedule};
 use serde::{Deserialize, Serialize};
 

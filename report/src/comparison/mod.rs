@@ -2,6 +2,7 @@
 
 mod details;
 pub(crate) mod figure;
+pub mod page;
 mod summary;
 
 use rashomon_checker::VerdictKind;

@@ -4,7 +4,7 @@ use super::escape::{escape_html, prose_html};
 use super::table::{Cell, Column, Table};
 use super::text::{Span, Style, Text};
 use super::{Block, CodeKind, Row};
-use crate::topics;
+use crate::glossary;
 
 /// Writes `blocks` as a fragment of a page.
 pub(crate) fn to_html(blocks: &[Block]) -> String {
@@ -13,7 +13,7 @@ pub(crate) fn to_html(blocks: &[Block]) -> String {
 
 /// Renders `label` with the glossary's definition of `word` as a tooltip, if there is one.
 pub(crate) fn with_glossary_tooltip(label: &str, word: &str) -> String {
-    match topics::find(word) {
+    match glossary::find(word) {
         Some(topic) => format!(
             "<span class=\"word\" tabindex=\"0\">{}<span class=\"tip\" role=\"tooltip\">{}</span></span>",
             escape_html(label),

@@ -18,9 +18,10 @@ pub mod markdown;
 pub mod styled;
 pub mod table;
 pub mod terminal;
+pub mod text;
+pub mod wording;
 #[cfg(test)]
 mod tests;
-pub mod text;
 
 use look::{Ink, LABEL_COLUMN_WIDTH};
 use table::Table;

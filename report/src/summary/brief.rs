@@ -4,10 +4,10 @@ use rashomon_harness::internal::text::figures::many;
 
 use super::entry::Entry;
 use super::fact::{Fact, Value};
-use crate::campaign::short_lines;
 use crate::document::look::{Detail, Ink, LABEL_COLUMN_WIDTH, Look, wrap_at_spaces};
 use crate::document::{Block, Row};
-use crate::terminal::counterexample_diagram::MAX_DRAWN_OPERATIONS;
+use crate::run::terminal::counterexample_diagram::MAX_DRAWN_OPERATIONS;
+use crate::summary::campaign::short_lines;
 
 /// Maximum width of a line that can be continued on the next, in columns.
 const MAX_WIDTH: usize = 120;

@@ -14,9 +14,13 @@
 //! | `terminal`, `markdown`, `page` | the order of the parts in each output |
 
 mod brief;
+pub mod campaign;
 pub mod entry;
 pub mod fact;
 pub mod figures;
+pub mod home;
+pub mod home_page;
+pub mod hunt;
 pub(crate) mod leftovers;
 mod markdown;
 pub(crate) mod outcomes;
@@ -36,8 +40,8 @@ use rashomon_search::triage::record::Ending;
 
 use crate::document::look::{Detail, Look};
 use crate::document::terminal::to_plain_text;
+use crate::document::wording::properties::PropertyRow;
 use crate::document::{Block, Row};
-use crate::wording::properties::PropertyRow;
 use entry::Entry;
 use fact::Fact;
 use outcomes::OutcomeGrid;

@@ -17,13 +17,13 @@ use super::figures::performance::Performance;
 use super::figures::seeds::Grid;
 use super::outcomes::OutcomeGrid;
 use super::{SummaryView, Topic};
-use crate::campaign::short;
 use crate::document::text::Text;
+use crate::document::wording::properties;
 use crate::document::{Block, CodeKind};
-use crate::html::excerpt::Excerpt;
-use crate::html::frame::Frame;
-use crate::html::plots::fault_bands::svg_definitions;
-use crate::wording::properties;
+use crate::run::html::excerpt::Excerpt;
+use crate::run::html::frame::Frame;
+use crate::run::html::plots::fault_bands::svg_definitions;
+use crate::summary::campaign::short;
 
 /// Number of kinds of violation whose counterexample is drawn. The others keep its text form.
 const DRAWINGS_MAX: usize = 30;

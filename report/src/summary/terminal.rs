@@ -11,9 +11,9 @@ use super::{SummaryView, Topic, brief};
 use crate::document::look::{Detail, Ink, Look, wrap_at_spaces};
 use crate::document::styled::Styled;
 use crate::document::terminal::to_styled;
+use crate::document::wording::properties;
 use crate::document::{Block, Row};
-use crate::terminal::run_summary::verdict_colour;
-use crate::wording::properties;
+use crate::run::terminal::run_summary::verdict_colour;
 
 /// Maximum number of rows in the table of properties.
 const MAX_PROPERTY_ROWS: usize = 30;

@@ -41,8 +41,8 @@ use rashomon_harness::plan::Plan;
 use rashomon_harness::results::Results;
 use rashomon_nemesis::FaultPlan;
 use rashomon_report::internal::document::look::Look;
-use rashomon_report::internal::terminal::proof::{evidence_within, short_counterexample};
-use rashomon_report::internal::terminal::run_summary::format_run;
+use rashomon_report::internal::run::terminal::proof::{evidence_within, short_counterexample};
+use rashomon_report::internal::run::terminal::run_summary::format_run;
 
 /// Number of violations of each model and guarantee. The slow tier has over 10,000 in all.
 const VIOLATIONS: usize = if rashomon_prerequisite::IS_SLOW_TIER { 400 } else { 20 };

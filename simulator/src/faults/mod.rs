@@ -3,4 +3,3 @@
 pub(crate) mod churn;
 pub mod random_faults;
 pub(crate) mod schedules;
-pub mod walk;

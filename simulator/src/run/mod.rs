@@ -4,8 +4,8 @@
 //! As in a live run, the workload runs under faults, the faults are healed, and recovery is
 //! checked. Live and simulated runs share the code that controls clients, faults and recovery.
 
+pub mod checkpoints;
 mod event_budget;
-pub(crate) mod panic_guard;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -35,18 +35,18 @@ use rashomon_stores::witness::{InvariantChecker, InvariantViolation, NoInvariant
 
 use super::world::World;
 use crate::faults::random_faults::RandomFault;
-use crate::output::event_log::EventLog;
 use crate::output::recorded::{RecordOptions, Recorded};
 use crate::output::snapshots::{POLL_INTERVAL, SnapshotCollector, SnapshotOutcome};
+use crate::run::checkpoints::{Checkpoints, MIN_CHECKPOINT_EVENTS};
 use crate::scenario::Scenario;
-use crate::search::checkpoints::{Checkpoints, MIN_CHECKPOINT_EVENTS};
 use crate::world::client::{Client, ClientOptions};
+use crate::world::event_log::EventLog;
 use crate::world::messages::MessageRecorder;
 use crate::world::observers::ObserverOptions;
 use crate::world::outputs::{Response, WorldEvent};
+use crate::world::panic_guard::guarded;
 use crate::world::random_faults::{FaultChange, FaultEvent};
 use event_budget::EventBudget;
-use panic_guard::guarded;
 
 /// The timers that the simulation driver sets.
 #[derive(Clone, Copy, Debug)]

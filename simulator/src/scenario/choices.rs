@@ -19,8 +19,8 @@ use rashomon_harness::system::Profile;
 use rashomon_stores::internal::catalogue::Store;
 
 use crate::scenario::Scenario;
+use crate::scenario::settings::Settings;
 use crate::scenario::value_encoding::Values;
-use crate::settings::Settings;
 
 /// The choices that [`Settings`] leave to each seed, such as the test parameters for `--workload
 /// any`.

@@ -7,8 +7,10 @@
 pub mod choices;
 pub mod environment;
 pub mod file;
+pub(crate) mod settings;
 pub mod tuning;
 pub(crate) mod value_encoding;
+pub mod walk;
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -23,16 +25,15 @@ use rashomon_harness::internal::workload::script::Script;
 use rashomon_harness::plan::{Plan, WorkloadName};
 use rashomon_harness::system::Profile;
 use rashomon_nemesis::internal::language::fault::UnknownNode;
+use rashomon_nemesis::internal::language::schedule::random::swarm::Mixture;
 use rashomon_nemesis::internal::language::syntax::TextDuration;
-use rashomon_nemesis::internal::random::swarm::Mixture;
 use rashomon_nemesis::{FaultKind, FaultPlan, Schedule};
 use rashomon_search::comparison::plan::WARM_UP;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::faults::random_faults::RandomFault;
-use crate::faults::{churn, schedules, walk};
-use crate::output::recorded::Recorded;
-use crate::settings::Settings;
+use crate::faults::{churn, schedules};
+use crate::scenario::settings::Settings;
 use choices::Choices;
 use environment::Environment;
 use environment::kinds::{random_kinds, scheduled_kinds};
@@ -336,37 +337,6 @@ impl Scenario {
             (Some(late), _) | (_, Some(late)) => Err(InvalidScenario::Late(late)),
             (None, None) => Ok(()),
         }
-    }
-
-    /// Returns a scenario that describes exactly what happened in the `recorded` run. It has only
-    /// the operations that were invoked. Its faults have times and name the nodes that they
-    /// affected, unless that would change the run.
-    pub(crate) fn resolved(&self, recorded: &Recorded) -> Self {
-        let operations = self.operations.operations();
-        let begun = recorded.begun.iter().map(|index| operations[*index].clone()).collect();
-        let pool = self.operations.pool();
-        let timed = Schedule::new(0, recorded.struck.clone());
-        Scenario {
-            operations: pool.into_iter().fold(Script::new(begun), Script::with_pool),
-            schedule: if self.runs_the_same_with(&timed) { timed } else { self.schedule.clone() },
-            ..self.clone()
-        }
-    }
-
-    /// Returns whether `timed`, the steps that a run executed, can replace the schedule.
-    fn runs_the_same_with(&self, timed: &Schedule) -> bool {
-        // A recorded healing step does not say which faults it left active.
-        if self.schedule.cures_partially() {
-            return false;
-        }
-        if self.schedule.sequence().is_empty() {
-            return true;
-        }
-        // Membership changes affect the nodes' settings, even if the sequence never reaches them.
-        let has_same_settings =
-            churn::changes_members(&self.schedule) == churn::changes_members(timed);
-        // With client links, a timed partition would drop the response that a step waited for.
-        has_same_settings && !self.client_links && walk::can_be_timed(&self.schedule)
     }
 
     /// Returns the equivalent plan of a live run, which is used to check the history. The plan

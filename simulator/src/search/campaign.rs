@@ -6,9 +6,9 @@ use rashomon_checker::History;
 use rashomon_search::triage::evidence::Evidence;
 use rashomon_search::triage::simulation::Simulation;
 
-use super::checkpoints::{Checkpoints, Times};
+use crate::run::checkpoints::{Checkpoints, Times};
 use crate::scenario::Scenario;
-use crate::settings::Settings;
+use crate::scenario::settings::Settings;
 use crate::system::{Simulated, Stores};
 use crate::verdict::check::check_recorded;
 use crate::verdict::{CheckedRun, SeedError};

@@ -20,9 +20,9 @@ use rashomon_search::triage::evidence::Line;
 use rashomon_search::triage::record::{Cell, Record};
 use serde::{Deserialize, Serialize};
 
-use super::checkpoints::Times;
 use crate::output::recorded::RecordOptions;
-use crate::settings::Settings;
+use crate::run::checkpoints::Times;
+use crate::scenario::settings::Settings;
 use crate::system::{Simulated, Stores};
 use crate::verdict::check::run_system_seed;
 use crate::verdict::{CheckedRun, SeedError};
@@ -296,7 +296,7 @@ mod tests {
     use super::*;
     use crate::output::recorded::{RecordOptions, Recorded};
     use crate::scenario::Scenario;
-    use crate::settings::Settings;
+    use crate::scenario::settings::Settings;
     use crate::system::SimError;
     use crate::verdict::check::run_system_seed;
 

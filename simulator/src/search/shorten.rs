@@ -15,13 +15,13 @@ use rashomon_nemesis::internal::language::syntax::TextDuration;
 use rashomon_nemesis::{FaultKind, Node, Schedule};
 use rashomon_search::triage::evidence::Evidence;
 
-use super::checkpoints::Times;
 use super::edits::{
     map_times, operations, steps, truncated_at, with_operations, with_renamed_nodes,
     with_rounded_times, with_steps,
 };
 use super::shrink::{Limits, Shrinker, Symptom};
 use crate::faults::random_faults::RandomFault;
+use crate::run::checkpoints::Times;
 use crate::scenario::Scenario;
 use crate::scenario::environment::Environment;
 use crate::scenario::environment::distributions::{Chance, Latency};

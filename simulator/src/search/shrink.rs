@@ -16,13 +16,13 @@ use rashomon_harness::internal::workload::script::Planned;
 use rashomon_nemesis::Node;
 use serde::Serialize;
 
-use super::checkpoints::{Checkpoints, Times};
 use super::edits::{
     active_clients, map_times, operations, steps, truncated_at, with_operations,
     with_rounded_times, with_steps, without_node,
 };
 use crate::faults::random_faults::RandomFault;
 use crate::output::recorded::RecordOptions;
+use crate::run::checkpoints::{Checkpoints, Times};
 use crate::scenario::Scenario;
 use crate::scenario::environment::Environment;
 use crate::scenario::environment::distributions::Chance;

@@ -10,8 +10,8 @@ use crate::output::recorded::RecordOptions;
 use crate::scenario::Scenario;
 use crate::scenario::choices::Choices;
 use crate::scenario::environment::kinds::supported_kinds;
+use crate::scenario::settings::Settings;
 use crate::scenario::value_encoding::Values;
-use crate::settings::Settings;
 use crate::system::Stores;
 use crate::verdict::check::run_seed;
 

@@ -9,8 +9,8 @@ use rashomon_nemesis::internal::language::schedule::Step;
 use super::any_workload::any_settings;
 use super::*;
 use crate::output::recorded::RecordOptions;
+use crate::run::checkpoints::Checkpoints;
 use crate::scenario::Scenario;
-use crate::search::checkpoints::Checkpoints;
 use crate::system::Stores;
 
 /// Returns the scenario with some steps or operations removed, or with an earlier time limit.

@@ -17,7 +17,7 @@ use super::{profile, seeds, settings, workload};
 use crate::output::recorded::{RecordOptions, Recorded};
 use crate::output::snapshots::Snapshots;
 use crate::scenario::Scenario;
-use crate::settings::Settings;
+use crate::scenario::settings::Settings;
 use crate::system::{Simulated, Subject};
 use crate::verdict::check::run_seed;
 

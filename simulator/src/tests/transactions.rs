@@ -7,7 +7,7 @@ use rashomon_harness::internal::judge::check::{Scope, judge_events};
 
 use super::*;
 use crate::output::recorded::RecordOptions;
-use crate::settings::Settings;
+use crate::scenario::settings::Settings;
 use crate::verdict::check::run_seed;
 
 /// Returns the guarantees that the store does not claim and that at least one seed violates.

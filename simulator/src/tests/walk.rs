@@ -10,7 +10,7 @@ use crate::output::recorded::RecordOptions;
 use crate::scenario::Scenario;
 use crate::scenario::choices::Choices;
 use crate::scenario::environment::kinds::supported_kinds;
-use crate::settings::Settings;
+use crate::scenario::settings::Settings;
 use crate::system::Stores;
 use crate::verdict::check::{run_scenario, run_seed};
 
@@ -91,7 +91,7 @@ fn a_resolved_scenario_has_timed_steps_and_gives_the_same_run() {
 #[test]
 fn a_sequence_whose_steps_may_coincide_with_events_on_nodes_is_kept() {
     let can_be_timed = |text: &str| {
-        crate::faults::walk::can_be_timed(&text.parse::<Schedule>().expect("a valid schedule"))
+        crate::scenario::walk::can_be_timed(&text.parse::<Schedule>().expect("a valid schedule"))
     };
     let election = "then wait for election within 1000001us";
     assert!(can_be_timed(&format!("{election}; then wait 8us; then kill leader for 2001us")));

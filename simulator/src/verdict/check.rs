@@ -15,8 +15,8 @@ use super::{CheckedRun, SeedError};
 use crate::output::labels;
 use crate::output::recorded::{RecordOptions, Recorded};
 use crate::scenario::Scenario;
+use crate::scenario::settings::Settings;
 use crate::scenario::tuning::Tuning;
-use crate::settings::Settings;
 use crate::system::{SimError, Simulated, Stores, chosen_settings};
 
 /// Runs `seed` against a built-in store and checks it, recording the output that `record` selects.

@@ -1,6 +1,7 @@
 //! Runs one scenario and computes its verdict, with the same checks as for a live run.
 
 pub(crate) mod check;
+pub(crate) mod environment_faults;
 pub(crate) mod write;
 
 use rashomon_checker::internal::verdict::error::EvaluationError;

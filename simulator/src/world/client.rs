@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rashomon_builtin::request::{history_value, key, request};
+use rashomon_builtin::request::{key, request};
 use rashomon_builtin::transactions;
+use rashomon_builtin::values::history_value;
 use rashomon_checker::history::Value;
 use rashomon_harness::embedded::Attempt;
 use rashomon_harness::internal::coordinator::clients::Worker;

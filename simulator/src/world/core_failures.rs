@@ -4,7 +4,6 @@
 use std::fmt;
 
 use rashomon_stores::replica::{Effects, Input, NodeId, Replica};
-
 use rashomon_stores::witness::InvariantViolation;
 
 /// The input that a node was handling when it failed.
@@ -126,12 +125,12 @@ mod tests {
 
     use super::*;
     use crate::output::recorded::RecordOptions;
-    use crate::run::panic_guard;
     use crate::scenario::environment::Environment;
     use crate::system::Subject;
     use crate::verdict::check::run_scenario;
     use crate::world::World;
     use crate::world::outputs::WorldEvent;
+    use crate::world::panic_guard;
 
     /// The way in which a test node loops after a client request.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -12,6 +12,7 @@ mod core_failures;
 pub mod crashes;
 mod disk;
 mod event;
+pub(crate) mod event_log;
 mod event_queue;
 pub(crate) mod fault_stats;
 mod invariants;
@@ -20,6 +21,7 @@ pub(crate) mod network;
 mod node_faults;
 pub(crate) mod observers;
 pub(crate) mod outputs;
+pub(crate) mod panic_guard;
 pub(crate) mod random_faults;
 
 use std::collections::VecDeque;
@@ -39,10 +41,10 @@ use rashomon_stores::replica::{
 use rashomon_stores::witness::InvariantViolation;
 
 use crate::faults::random_faults::RandomFault;
-use crate::output::event_log::EventLog;
-use crate::run::panic_guard::{self, guarded_for_node};
 use crate::scenario::environment::Environment;
 use crate::scenario::environment::distributions::Chance;
+use crate::world::event_log::EventLog;
+use crate::world::panic_guard::guarded_for_node;
 use clock::Clock;
 use core_failures::{InputKind, LivelockDetector};
 use crashes::Crash;

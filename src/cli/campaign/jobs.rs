@@ -13,7 +13,7 @@ use rashomon_nemesis::FaultPlan;
 use rashomon_search::campaign::log::Loaded;
 use rashomon_search::campaign::plan::Part;
 use rashomon_search::triage::record::Cell;
-use rashomon_simulator::internal::faults::walk::WALK;
+use rashomon_simulator::internal::scenario::walk::WALK;
 
 use super::CampaignArguments;
 use crate::cli::run_options::RunOptions;

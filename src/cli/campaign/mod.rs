@@ -20,7 +20,7 @@ use rashomon_campaign::internal::runner::stored::Stored;
 use rashomon_checker::internal::common::text::quote;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_nemesis::internal::language::duration::parse_duration;
-use rashomon_report::internal::campaign as report;
+use rashomon_report::internal::summary::campaign as report;
 use rashomon_report::internal::summary::page::Stage;
 use rashomon_search::campaign::log::{Loaded, LogError};
 use rashomon_search::campaign::plan::Shard;
@@ -309,7 +309,7 @@ impl SummaryOptions {
         place: Place<'_>,
     ) -> Exit {
         let summary = baseline.into_iter().fold(summary, Triaged::against);
-        let mut view = rashomon_report::internal::campaign::view::view(
+        let mut view = rashomon_report::internal::summary::campaign::view::view(
             &summary,
             Some(&place.directory.display().to_string()),
         );

@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 
 use rashomon_campaign::internal::runner::page::{self, PAGE_FILE};
 use rashomon_campaign::internal::runner::stored::Stored;
-use rashomon_report::internal::campaign::view::view;
 use rashomon_report::internal::summary::SummaryView;
+use rashomon_report::internal::summary::campaign::view::view;
 use rashomon_report::internal::summary::page::Stage;
 use rashomon_search::campaign::triaged::Triaged;
 

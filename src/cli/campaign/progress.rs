@@ -9,7 +9,7 @@ use indicatif::ProgressBar;
 use rashomon_campaign::internal::runner::Observer;
 use rashomon_harness::internal::text::figures::{count, many};
 use rashomon_harness::results::Results;
-use rashomon_report::internal::campaign::{short, table};
+use rashomon_report::internal::summary::campaign::{short, table};
 use rashomon_search::campaign::plan::{Part, Plan, Shard};
 use rashomon_search::campaign::summary::{Counts, Row};
 use rashomon_search::triage::record::{Cell, Ending, Record};

@@ -12,17 +12,17 @@ use rashomon_checker::internal::verdict::guarantees::{self, LINEARIZABLE, Status
 use rashomon_checker::internal::verdict::outcomes::describe_unchecked_refusals;
 use rashomon_checker::verdict::Report;
 use rashomon_harness::internal::text::figures::size;
-use rashomon_report::internal::cases::{Case, CaseOutcome};
 use rashomon_report::internal::document::look::{Detail, Ink, Look};
 use rashomon_report::internal::document::styled::Styled;
 use rashomon_report::internal::document::table::{Column, Table};
 use rashomon_report::internal::document::terminal::{to_plain_text, to_styled};
 use rashomon_report::internal::document::text::Text;
 use rashomon_report::internal::document::{Block, Row};
-use rashomon_report::internal::terminal::proof::{
+use rashomon_report::internal::run::cases::{Case, CaseOutcome};
+use rashomon_report::internal::run::terminal::proof::{
     evidence_within, fit_on_screen, linearizability_counterexample, short_counterexample,
 };
-use rashomon_report::internal::terminal::run_summary::{format_cause, format_problems};
+use rashomon_report::internal::run::terminal::run_summary::{format_cause, format_problems};
 use serde::Serialize;
 
 use super::history_check::{CheckError, CheckedHistory};

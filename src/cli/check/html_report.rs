@@ -13,10 +13,11 @@ use rashomon_harness::internal::text::figures;
 use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_report::internal::document::look::Ink;
-use rashomon_report::internal::html::timeline::operations::Operations;
-use rashomon_report::internal::html::timeline::process_stride::stride;
-use rashomon_report::internal::html::{self, Page, render_page_with_warnings};
-use rashomon_report::internal::terminal::run_summary::format_run;
+use rashomon_report::internal::run::html;
+use rashomon_report::internal::run::html::timeline::operations::Operations;
+use rashomon_report::internal::run::html::timeline::process_stride::stride;
+use rashomon_report::internal::run::html::{Page, render_page_with_warnings};
+use rashomon_report::internal::run::terminal::run_summary::format_run;
 
 use super::arguments::SpecArguments;
 use super::history_check::{CheckError, CheckedHistory, check};

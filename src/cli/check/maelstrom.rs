@@ -12,7 +12,7 @@ use rashomon_checker::Spec;
 use rashomon_checker::consistency::{Clocks, Guarantee};
 use rashomon_checker::internal::common::text::one_line;
 use rashomon_checker::verdict::{Guarantees, Level};
-use rashomon_report::internal::terminal::run_summary::printable;
+use rashomon_report::internal::run::terminal::run_summary::printable;
 
 use super::sources::JEPSEN_HISTORIES;
 

@@ -22,7 +22,8 @@ use rashomon_checker::internal::explain::graph::ConflictGraph;
 use rashomon_checker::internal::verdict::input::subject::Transactions;
 use rashomon_checker::verdict::Report;
 use rashomon_checker::verdict::subject::Subject;
-use rashomon_report::internal::cases::{self, Case, Suite};
+use rashomon_report::internal::run::cases;
+use rashomon_report::internal::run::cases::{Case, Suite};
 use rashomon_search::campaign::plan::Shard;
 
 use super::{fail, look, print, print_file_error, print_results};

@@ -10,9 +10,9 @@ use rashomon_checker::internal::verdict::counterexample::Counterexample;
 use rashomon_checker::internal::verdict::finding::Findings;
 use rashomon_harness::internal::judge::coverage::{coverage, functions};
 use rashomon_report::internal::document::look::Ink;
-use rashomon_report::internal::html::timeline::operations::Operations;
-use rashomon_report::internal::html::timeline::process_stride::stride;
-use rashomon_report::internal::html::{Page, render_page_with_warnings};
+use rashomon_report::internal::run::html::timeline::operations::Operations;
+use rashomon_report::internal::run::html::timeline::process_stride::stride;
+use rashomon_report::internal::run::html::{Page, render_page_with_warnings};
 
 use crate::cli::{is_quiet, look, print};
 

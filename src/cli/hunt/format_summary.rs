@@ -6,8 +6,8 @@ use std::time::Duration;
 use rashomon_campaign::internal::runner::reported::find_run;
 use rashomon_harness::internal::judge::signature::Signature;
 use rashomon_harness::internal::text::figures::{count, many};
-use rashomon_report::internal::hunt::elapsed;
-use rashomon_report::internal::hunt::view::reproduction_text;
+use rashomon_report::internal::summary::hunt::elapsed;
+use rashomon_report::internal::summary::hunt::view::reproduction_text;
 use rashomon_search::hunt::state::Reproduction;
 use rashomon_search::hunt::summary::Covered;
 

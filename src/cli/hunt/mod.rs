@@ -27,7 +27,7 @@ use rashomon_harness::plan::WorkloadName;
 use rashomon_harness::system::Unsuitable;
 use rashomon_nemesis::FaultKinds;
 use rashomon_nemesis::internal::language::duration::parse_duration;
-use rashomon_report::internal::hunt::elapsed;
+use rashomon_report::internal::summary::hunt::elapsed;
 use rashomon_search::campaign::basis::Basis;
 use rashomon_search::campaign::log::Loaded;
 use rashomon_search::campaign::plan::{Plan, Shard};

@@ -7,7 +7,7 @@ use rashomon_campaign::internal::output::{FINDING_HEADER, OutputKind};
 use rashomon_campaign::internal::runner::reported::find_run;
 use rashomon_campaign::internal::runner::stored::Stored;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_report::internal::finding;
+use rashomon_report::internal::run::finding;
 use rashomon_report::internal::summary::entry::BUG_REPORT_FILE;
 use rashomon_report::internal::summary::page::Stage;
 use rashomon_search::campaign::summary;

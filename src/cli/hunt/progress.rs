@@ -3,8 +3,8 @@
 use rashomon_campaign::internal::runner::Observer;
 use rashomon_harness::internal::text::figures::many;
 use rashomon_harness::results::Results;
-use rashomon_report::internal::campaign::short;
-use rashomon_report::internal::hunt::{elapsed, reproduction_rate};
+use rashomon_report::internal::summary::campaign::short;
+use rashomon_report::internal::summary::hunt::{elapsed, reproduction_rate};
 use rashomon_search::hunt::scheduler::executor::Progress;
 use rashomon_search::triage::record::Cell;
 

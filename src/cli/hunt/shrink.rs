@@ -11,7 +11,7 @@ use rashomon_campaign::internal::runner::limits::CampaignLimits;
 use rashomon_harness::internal::judge::signature::Signature;
 use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_report::internal::hunt::elapsed;
+use rashomon_report::internal::summary::hunt::elapsed;
 use rashomon_search::hunt::scheduler::minimiser;
 use rashomon_search::triage::known::KnownIssues;
 

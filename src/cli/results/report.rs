@@ -7,8 +7,8 @@ use clap::Args;
 use rashomon_campaign::internal::runner::page::PAGE_FILE;
 use rashomon_checker::internal::common::text::one_line;
 use rashomon_harness::run::run_dir::RunDir;
+use rashomon_report::internal::comparison;
 use rashomon_report::internal::document::look::Detail;
-use rashomon_report::internal::{comparison, html};
 use rashomon_search::campaign::log::Loaded;
 
 use super::merge::{self, MergedPage};
@@ -96,7 +96,7 @@ fn report_comparison(directory: &Path, output: Option<&Path>) -> Result<Exit, Fa
     let page = match stored.rebuild(directory) {
         Ok(rebuilt) => {
             print(comparison::format_comparison(&rebuilt, &look));
-            html::comparison::render(&rebuilt, directory)
+            comparison::page::render(&rebuilt, directory)
         }
         Err(why) => {
             let problem = format!("cannot rebuild {}: {why}", one_line(own_page.display()));

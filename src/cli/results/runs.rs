@@ -10,11 +10,11 @@ use rashomon_checker::internal::common::text::one_line;
 use rashomon_harness::internal::text::figures::many;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_nemesis::internal::language::duration::parse_duration;
-use rashomon_report::internal::home::{Entry, State, table};
+use rashomon_report::internal::summary::home::{Entry, State, table};
 
 use crate::cli::{print, print_error, print_json};
 use crate::exit::Exit;
-use crate::home::index::Index;
+use crate::serve::index::Index;
 
 /// List saved runs, newest first
 #[derive(Debug, Args)]

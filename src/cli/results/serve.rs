@@ -7,7 +7,7 @@ use clap::Args;
 
 use crate::cli::print_error;
 use crate::exit::Exit;
-use crate::home::{server, site};
+use crate::serve::{server, site};
 
 /// Browse runs and campaigns in a web browser, served on localhost
 #[derive(Debug, Args)]

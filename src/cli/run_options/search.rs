@@ -7,9 +7,9 @@ use rashomon_harness::internal::planning::capabilities::Capabilities;
 use rashomon_harness::internal::planning::request::{Nemesis, Request, check_schedule};
 use rashomon_nemesis::{FaultKind, FaultKinds, FaultPlan};
 use rashomon_simulator::Settings;
-use rashomon_simulator::internal::faults::walk::WALK;
 use rashomon_simulator::internal::scenario::choices::{ANY, Choices};
 use rashomon_simulator::internal::scenario::environment::kinds::supported_kinds;
+use rashomon_simulator::internal::scenario::walk::WALK;
 
 use super::RunOptions;
 use crate::cli::shared::system::SelectedStore;

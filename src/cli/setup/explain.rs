@@ -2,8 +2,9 @@
 
 use clap::Args;
 use rashomon_report::internal::document::look::Ink;
-use rashomon_report::internal::topics::{self, Topic};
-use rashomon_stores::internal::catalogue::UnknownName;
+use rashomon_report::internal::glossary;
+use rashomon_report::internal::glossary::Topic;
+use rashomon_stores::internal::unknown_name::UnknownName;
 
 use crate::cli::{look, print, print_error, print_json};
 use crate::exit::Exit;
@@ -22,11 +23,11 @@ pub(crate) struct ExplainArguments {
 pub(crate) fn run(arguments: &ExplainArguments) -> Exit {
     let word = arguments.topic.join("-");
     let found: Vec<Topic> = match word.is_empty() {
-        true => topics::ALL.to_vec(),
-        false => topics::find(&word).into_iter().collect(),
+        true => glossary::ALL.to_vec(),
+        false => glossary::find(&word).into_iter().collect(),
     };
     if found.is_empty() {
-        let names = topics::ALL.iter().flat_map(|topic| topic.name.split(", "));
+        let names = glossary::ALL.iter().flat_map(|topic| topic.name.split(", "));
         print_error(
             &UnknownName::new("word", &word, names),
             Some("`rashomon explain` lists them all"),

@@ -6,7 +6,7 @@ use clap::Args;
 use rashomon_harness::internal::directory::run_dir::runs_needing_cleanup;
 use rashomon_harness::internal::run_files::redaction::credentials;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_nemesis::internal::os::journal::heal::{HealError, heal_with};
+use rashomon_nemesis::internal::inject::heal::{HealError, heal_with};
 
 use crate::cli::shared::system::is_inside_sandbox;
 use crate::cli::{fail, print, print_error, write_stderr};

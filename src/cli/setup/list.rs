@@ -8,8 +8,11 @@ use rashomon_checker::internal::verdict::guarantees::LINEARIZABLE;
 use rashomon_harness::plan::WorkloadName;
 use rashomon_nemesis::FaultKind;
 use rashomon_report::internal::document::look::Detail;
-use rashomon_stores::internal::catalogue::{Mutant, Store};
-use rashomon_systems::internal::registry::{self, ALL, SystemEntry};
+use rashomon_stores::internal::catalogue::Store;
+use rashomon_stores::internal::mutant::Mutant;
+use rashomon_systems::internal::entry::SystemEntry;
+use rashomon_systems::internal::registry;
+use rashomon_systems::internal::registry::ALL;
 
 use crate::cli::{look, print, print_json};
 use crate::exit::Exit;

@@ -7,7 +7,7 @@ use rashomon_campaign::internal::runner::records::record_with_verdict;
 use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_report::internal::document::look::Detail;
-use rashomon_report::internal::wording::known as report;
+use rashomon_report::internal::document::wording::known as report;
 use rashomon_search::triage::evidence::{Evidence, Line};
 use rashomon_search::triage::groups;
 use rashomon_search::triage::known::KnownIssues;

@@ -18,7 +18,7 @@ use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::run::{Finished, Runner, RunnerError};
 use rashomon_harness::system::System;
 use rashomon_nemesis::internal::os::shortage::Shortage;
-use rashomon_report::internal::terminal::run_summary::format_run;
+use rashomon_report::internal::run::terminal::run_summary::format_run;
 use rashomon_report::save;
 use rashomon_search::triage::record::Ending;
 

@@ -22,7 +22,7 @@ use rashomon_checker::VerdictKind;
 use rashomon_checker::internal::common::text::quote;
 use rashomon_harness::internal::events::fault_log::SEQUENCE;
 use rashomon_report::internal::document::look::Detail;
-use rashomon_report::internal::terminal::run_summary::format_run;
+use rashomon_report::internal::run::terminal::run_summary::format_run;
 use rashomon_search::campaign::plan::Shard;
 use rashomon_search::comparison::measured_run::MeasuredRun;
 use rashomon_simulator::explore::ExploreOptions;

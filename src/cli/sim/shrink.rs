@@ -13,7 +13,7 @@ use rashomon_checker::internal::common::text::quote;
 use rashomon_harness::internal::text::text_file;
 use rashomon_harness::results::Results;
 use rashomon_nemesis::internal::language::duration::parse_duration;
-use rashomon_report::internal::terminal::proof::counterexample_in;
+use rashomon_report::internal::run::terminal::proof::counterexample_in;
 use rashomon_simulator::explore::ExploreOptions;
 use rashomon_simulator::internal::scenario::file::ScenarioFile;
 use rashomon_simulator::internal::scenario::tuning::Tuning;

@@ -14,7 +14,7 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 
 use super::vector::{ParseVectorError, Vector};
-use crate::replica::NodeId;
+use crate::node_id::NodeId;
 
 /// The unique ID of an update: the node that made it, and its sequence number on that node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]

@@ -9,7 +9,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 
 use super::{hybrid, vector::Vector};
-use crate::replica::NodeId;
+use crate::node_id::NodeId;
 
 const NODES: usize = 4;
 

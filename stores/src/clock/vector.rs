@@ -13,7 +13,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::replica::NodeId;
+use crate::node_id::NodeId;
 
 /// A vector clock: the number of known events per node, with 0 for absent nodes. Vectors are
 /// partially ordered component-wise.

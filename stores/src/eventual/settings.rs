@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
 
-use crate::catalogue::UnknownName;
+use crate::unknown_name::UnknownName;
 
 /// The conflict resolution policy for concurrent writes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]

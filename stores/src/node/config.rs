@@ -7,12 +7,13 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::catalogue::{ClusterSizeError, Store, UnknownName};
+use crate::catalogue::{ClusterSizeError, Store};
 use crate::paxos::settings::Settings;
 use crate::paxos::{self, QuorumError};
 use crate::raft::read::ReadMode;
 use crate::raft::{self, settings};
 use crate::replica::NodeId;
+use crate::unknown_name::UnknownName;
 use crate::{eventual, single};
 
 /// The configuration of a node.

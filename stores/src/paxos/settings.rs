@@ -5,7 +5,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use super::{QuorumError, Quorums};
-use crate::catalogue::UnknownName;
+use crate::unknown_name::UnknownName;
 
 /// User-selectable CASPaxos settings: the quorum sizes (see [`Quorums::of`]), and whether nodes
 /// forward requests to a single proposer.

@@ -29,11 +29,11 @@ use super::Raft;
 use super::log::Payload;
 use super::mutants::Bug;
 use super::read::ReadTarget;
-use crate::catalogue::UnknownName;
 use crate::kv::Key;
 use crate::kv::transaction::{Step, Transaction, View};
 use crate::replica::RequestId;
 use crate::replica::effects::Effects;
+use crate::unknown_name::UnknownName;
 
 /// The isolation level of transactions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]

@@ -21,10 +21,10 @@ use serde::{Deserialize, Serialize};
 use super::isolation::ReadPhase;
 use super::mutants::Bug;
 use super::{Raft, RoleState};
-use crate::catalogue::UnknownName;
 use crate::kv;
 use crate::replica::effects::Effects;
 use crate::replica::{Refusal, RequestId};
+use crate::unknown_name::UnknownName;
 
 /// The method used to serve reads.
 #[derive(

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use super::isolation::Isolation;
 use super::read::ReadMode;
-use crate::catalogue::UnknownName;
+use crate::unknown_name::UnknownName;
 
 /// User-selectable Raft settings: read mode, election timeouts and isolation level.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]

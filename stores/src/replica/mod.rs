@@ -54,7 +54,7 @@ pub(crate) mod durability_gate;
 pub(crate) mod effects;
 pub(crate) mod node_collections;
 
-use std::fmt::{self, Debug, Display};
+use std::fmt::{Debug, Display};
 use std::hash::Hash;
 use std::sync::Arc;
 use std::time::Duration;
@@ -65,21 +65,12 @@ use serde::{Deserialize, Serialize};
 use crate::kv::context::Context;
 use crate::kv::{self, transaction};
 
+pub use crate::node_id::NodeId;
+
 pub use effects::Effects;
 
 /// A reading of the node's own monotonic clock, relative to an arbitrary starting point.
 pub type Time = Duration;
-
-/// A node of the cluster, numbered from 1 and printed as `n1`, `n2`, ...
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(transparent)]
-pub struct NodeId(pub u16);
-
-impl Display for NodeId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "n{}", self.0)
-    }
-}
 
 /// The sequence number of a batch of disk writes; see the [module documentation](self).
 /// `Ticket::NONE` precedes the first batch.

@@ -27,9 +27,9 @@ use rashomon_harness::system::{
 use rashomon_nemesis::internal::inject::injector::outcome::Outcome;
 use rashomon_nemesis::internal::inject::injector::{InjectError, Injector};
 use rashomon_nemesis::internal::inject::link::{LinkError, Links};
+use rashomon_nemesis::internal::inject::processes::process::{Launch, NodeProcess};
 use rashomon_nemesis::internal::language::fault::node_fault::KeptFaults;
 use rashomon_nemesis::internal::os::journal::CleanupJournal;
-use rashomon_nemesis::internal::os::process::{Launch, NodeProcess};
 use rashomon_nemesis::{Action, Grudge, Node, Part};
 use rashomon_stores::internal::node::server::StatusBody;
 use rashomon_stores::node::Config;

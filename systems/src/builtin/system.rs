@@ -15,7 +15,7 @@ use rashomon_stores::internal::catalogue::Store;
 use rashomon_stores::internal::raft::{self, settings};
 
 use super::cluster;
-use crate::registry::SystemEntry;
+use crate::entry::SystemEntry;
 
 /// The built-in Raft store.
 pub(crate) const RAFT: SystemEntry = SystemEntry {

@@ -271,7 +271,7 @@ mod tests {
     use rashomon_nemesis::internal::inject::clock::ClockError;
     use rashomon_nemesis::internal::inject::injector::{InjectError, Injector};
     use rashomon_nemesis::internal::inject::link::Links;
-    use rashomon_nemesis::internal::os::process::ProcessError;
+    use rashomon_nemesis::internal::inject::processes::process::ProcessError;
 
     use super::*;
     use crate::cluster::monitor::rules::Rules;

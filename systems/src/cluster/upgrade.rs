@@ -12,9 +12,9 @@ use std::{fs, io};
 
 use rashomon_nemesis::Node;
 use rashomon_nemesis::internal::inject::hosts::confinement::Confinement;
-use rashomon_nemesis::internal::os::process::Launch;
+use rashomon_nemesis::internal::inject::processes::process::Launch;
 
-use crate::databases::binary::CommonSettings;
+use crate::settings::binary::CommonSettings;
 
 /// The name of the admin action that upgrades a node.
 pub(crate) const UPGRADE_ACTION: &str = "upgrade";
@@ -96,7 +96,7 @@ fn replace_symlink(link: &Path, target: &Path) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use rashomon_nemesis::Node;
-    use rashomon_nemesis::internal::os::process::Launch;
+    use rashomon_nemesis::internal::inject::processes::process::Launch;
 
     use super::*;
 

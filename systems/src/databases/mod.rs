@@ -1,9 +1,5 @@
-//! The adapters of third-party databases, and the settings that they share.
+//! The adapters of third-party databases.
 
-#[cfg(target_os = "linux")]
-pub(crate) mod binary;
-#[cfg(target_os = "linux")]
-pub(crate) mod config_file;
 #[cfg(all(target_os = "linux", feature = "etcd"))]
 pub(crate) mod etcd;
 #[cfg(all(target_os = "linux", feature = "galera"))]
@@ -21,8 +17,6 @@ pub(crate) mod redis;
 #[cfg(target_os = "linux")]
 pub(crate) mod server_version;
 #[cfg(target_os = "linux")]
-pub(crate) mod stress_settings;
-#[cfg(target_os = "linux")]
-mod varied_settings;
+mod start;
 #[cfg(all(target_os = "linux", feature = "zookeeper"))]
 pub(crate) mod zookeeper;

@@ -5,17 +5,15 @@
 
 use std::fs::File;
 use std::io::Read;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use rashomon_harness::internal::run_files::transcript;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_nemesis::internal::os::process::Launch;
 use rashomon_nemesis::internal::os::runner;
 use regex::Regex;
 use tokio::process::Command;
 
-use crate::databases::binary::VERSION_TIMEOUT;
-use crate::registry;
+use crate::settings::binary::VERSION_TIMEOUT;
 
 /// Number of bytes that are searched at the start of the first node's log.
 const LOG_BYTES: u64 = 256 << 10;
@@ -86,17 +84,15 @@ fn components(store: &str) -> &'static [Component] {
     DATABASES.iter().find(|it| Some(it.0) == name).map_or(&[], |it| it.1)
 }
 
-/// Records the versions of `store`, whose nodes have started in `run`. Does nothing unless `store`
-/// is a built-in database.
-pub(crate) async fn note_versions(store: &str, run: &RunDir) {
+/// Records the versions of `store`, whose nodes have started in `run`. The first of the `programs`
+/// is its binary, and the second that of an upgrade.
+pub(crate) async fn note_versions(store: &str, programs: &[PathBuf], run: &RunDir) {
     let Some(server) = components(store).first() else { return };
     let mut log = Vec::new();
     // Without a log, the binary is asked.
     let _ =
         File::open(run.node("n1").join("log")).map(|it| it.take(LOG_BYTES).read_to_end(&mut log));
     let log = String::from_utf8_lossy(&log);
-    // The binary comes first, followed by that of an upgrade.
-    let programs = registry::find(store).map_or(Vec::new(), |system| system.inputs().programs);
     for component in components(store) {
         let version = match (component.find(&log), programs.first()) {
             (None, Some(program)) => component.ask(program).await,
@@ -109,21 +105,6 @@ pub(crate) async fn note_versions(store: &str, run: &RunDir) {
     {
         transcript::note_version(format_args!("upgraded to {version}"));
     }
-}
-
-/// Records the command of `launch`.
-pub(crate) fn note_launch(launch: &Launch) {
-    let words = [launch.program.as_os_str()].into_iter().chain(launch.args.iter().map(|it| &**it));
-    let quote = |word: &std::ffi::OsStr| {
-        let word = word.to_string_lossy();
-        let is_plain = |it: char| it.is_ascii_alphanumeric() || "-_=+.,:/@%".contains(it);
-        match !word.is_empty() && word.chars().all(is_plain) {
-            true => word.into_owned(),
-            // Unlike other quoting, this keeps the lines of a script.
-            false => format!("'{}'", word.replace('\'', r"'\''")),
-        }
-    };
-    transcript::note_start(words.map(quote).collect::<Vec<_>>().join(" "));
 }
 
 #[cfg(test)]

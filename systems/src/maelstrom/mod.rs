@@ -66,8 +66,8 @@ use tokio::task::JoinSet;
 
 use crate::cluster::faults::FaultTracker;
 use crate::cluster::monitor::Monitor;
+use crate::entry::SystemEntry;
 use crate::programs::command_line;
-use crate::registry::SystemEntry;
 use crate::store_file::format::settings;
 use client::acknowledged_writes::AcknowledgedWrites;
 use client::exchange::Session;

@@ -52,9 +52,9 @@ use format::file::File;
 use format::settings::CONFINE_SETTING;
 use nodes::cluster::StoreFileCluster;
 use nodes::external::ExternalCluster;
-use nodes::faults::CommandFaultInjector;
-use nodes::healing_journal::HealingJournal;
-use nodes::own_keys::OwnKeys;
+use nodes::external::faults::CommandFaultInjector;
+use nodes::external::healing_journal::HealingJournal;
+use nodes::external::own_keys::OwnKeys;
 use nodes::steps::PROBE_TIMEOUT;
 
 /// The name of the store without nodes, whose commands contain the database.

@@ -3,6 +3,7 @@
 //! `RASHOMON_UPDATE_DOCS=1 cargo test --test cli docs::generated` rewrites the
 //! generated parts.
 
+mod layers;
 mod paths;
 mod screen;
 mod snapshot;

@@ -6,7 +6,7 @@ use std::fs;
 use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_report::internal::document::look::Look;
-use rashomon_report::internal::terminal::run_summary::format_run;
+use rashomon_report::internal::run::terminal::run_summary::format_run;
 
 use super::page;
 use super::snapshot::masked;

@@ -5,7 +5,7 @@ use std::thread;
 use std::time::Duration;
 
 use rashomon_campaign::internal::runner::stored::Stored;
-use rashomon_report::internal::campaign::triaged_text;
+use rashomon_report::internal::summary::campaign::triaged_text;
 use rashomon_search::campaign::log::Loaded;
 use rashomon_search::campaign::plan::Shard;
 use serde_json::Value;

@@ -23,8 +23,8 @@ use rashomon_harness::internal::results::statistics::Coverage;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::results::Results;
 use rashomon_nemesis::FaultPlan;
-use rashomon_report::internal::html;
-use rashomon_report::internal::html::timeline::operations::Operations;
+use rashomon_report::internal::run::html;
+use rashomon_report::internal::run::html::timeline::operations::Operations;
 
 use crate::support::TestDir;
 use crate::support::browser::{Browser, is_in_viewport, start_browser};

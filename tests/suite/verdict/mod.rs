@@ -17,7 +17,8 @@ use std::path::{Path, PathBuf};
 use rand::SeedableRng;
 use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
-use rashomon_stores::internal::catalogue::{Mutant, Store};
+use rashomon_stores::internal::catalogue::Store;
+use rashomon_stores::internal::mutant::Mutant;
 use serde_json::Value;
 
 /// Whether tests run their cheap form, as they do in the fast tier.

@@ -8,8 +8,8 @@
 //! Session order is by `time` if every event has one, and otherwise by line.
 
 use crate::history::event::EventType;
-use crate::history::loading::batch::{EventRow, InternTables, InternedProcess};
-use crate::history::loading::event_builder::is_transaction;
+use crate::history::rows::batch::{EventRow, InternTables, InternedProcess};
+use crate::history::rows::event_builder::is_transaction;
 use crate::history::value::Value;
 use crate::history::value::intern::ValueId;
 

@@ -1,75 +1,19 @@
 //! History file formats and format detection.
 
-use std::fmt;
 use std::path::Path;
-use std::str::FromStr;
 
-use super::mapping::{Mapping, RecordField, find_member};
 use super::{etcd, jepsen, jepsen_log, rash};
 use crate::common::text::prefix_within;
 use crate::history::error::{LocatedProblem, Position, Problem, excerpt};
+use crate::history::fields::mapping::{Mapping, RecordField, find_member};
+use crate::history::format::Format;
+use crate::history::formats::csv_table::CsvLayout;
+use crate::history::formats::records;
+use crate::history::formats::records::RecordSyntax;
 use crate::history::loading::compression::decompressed_name;
-use crate::history::parsing::csv_table::CsvLayout;
-use crate::history::parsing::records::{self, RecordSyntax};
 use crate::history::value::Value;
 
-/// A history file format.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Format {
-    /// Rashomon's native format: one JSON object per line.
-    Jsonl,
-    /// One JSON array of event objects, as accepted by elle-cli.
-    Json,
-    /// EDN maps, as written by Jepsen and Knossos, in a stream, a vector or a list.
-    Edn,
-    /// Porcupine's key-value recordings: EDN maps that have a `:key`.
-    PorcupineKv,
-    /// Porcupine's etcd recordings, which are logs of an old Jepsen version.
-    PorcupineEtcd,
-    /// Jepsen's `history.txt` and `jepsen.log`.
-    JepsenLog,
-    /// Rashomon's compact binary format.
-    Rash,
-    /// Porcupine's `Operation` structs, serialised to JSON by Go.
-    Operations,
-    /// Watch responses recorded by etcd's robustness tests.
-    EtcdWatch,
-}
-
 impl Format {
-    /// All formats.
-    pub const ALL: [Format; 9] = [
-        Format::Jsonl,
-        Format::Json,
-        Format::Edn,
-        Format::PorcupineKv,
-        Format::PorcupineEtcd,
-        Format::JepsenLog,
-        Format::Rash,
-        Format::Operations,
-        Format::EtcdWatch,
-    ];
-
-    /// Returns the name used on the command line and in output.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Format::Jsonl => "jsonl",
-            Format::Json => "json",
-            Format::Edn => "edn",
-            Format::PorcupineKv => "porcupine-kv",
-            Format::PorcupineEtcd => "porcupine-etcd",
-            Format::JepsenLog => "jepsen-log",
-            Format::Rash => "rash",
-            Format::Operations => "operations",
-            Format::EtcdWatch => "etcd-watch",
-        }
-    }
-
-    /// Returns all format names, separated by commas.
-    pub(crate) fn names() -> String {
-        Self::ALL.map(Format::as_str).join(", ")
-    }
-
     /// Detects the format from the first bytes of a file, falling back to its `name`.
     pub(crate) fn detect(
         head: &[u8],
@@ -102,15 +46,6 @@ impl Format {
             }
             problem => (None, problem),
         })
-    }
-
-    /// Returns whether the format follows Jepsen's conventions.
-    pub(crate) fn is_jepsen_style(self) -> bool {
-        match self {
-            Format::Jsonl | Format::Json | Format::Rash => false,
-            Format::Operations | Format::EtcdWatch => false,
-            Format::Edn | Format::PorcupineKv | Format::PorcupineEtcd | Format::JepsenLog => true,
-        }
     }
 
     fn detect_from_content(head: &[u8], mapping: &Mapping) -> Option<Self> {
@@ -154,17 +89,6 @@ impl Format {
             _ => None,
         }
     }
-
-    /// Returns the format that the file extension suggests.
-    pub fn of_path(path: &Path) -> Option<Self> {
-        match path.extension()?.to_str()?.to_ascii_lowercase().as_str() {
-            "jsonl" | "ndjson" => Some(Format::Jsonl),
-            "json" => Some(Format::Json),
-            "edn" => Some(Format::Edn),
-            "rash" => Some(Format::Rash),
-            _ => None,
-        }
-    }
 }
 
 /// Returns whether `head`, the start of a file, contains the field names of Porcupine's `Operation`
@@ -185,28 +109,6 @@ pub(crate) fn has_porcupine_events(text: &str) -> bool {
 
 /// Number of bytes at the start of a file that are used to detect its format.
 pub(crate) const HEAD_BYTES: usize = 64 << 10;
-
-impl fmt::Display for Format {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.as_str())
-    }
-}
-
-/// Error from parsing an unknown format name.
-#[derive(Debug, thiserror::Error)]
-#[error("unknown format {name:?}; the formats are {}", Format::names())]
-pub struct UnknownFormat {
-    name: String,
-}
-
-impl FromStr for Format {
-    type Err = UnknownFormat;
-
-    fn from_str(name: &str) -> Result<Self, UnknownFormat> {
-        let named = Self::ALL.into_iter().find(|format| format.as_str() == name);
-        named.ok_or_else(|| UnknownFormat { name: name.to_owned() })
-    }
-}
 
 /// Returns the kind of archive that begins with `head`, if it is one.
 fn archive_kind(head: &[u8]) -> Option<&'static str> {

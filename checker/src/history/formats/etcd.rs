@@ -11,12 +11,12 @@ use std::path::Path;
 
 use super::detect::HEAD_BYTES;
 use super::mapped_reader::read_records;
-use super::mapping::{Mapping, find_member};
 use crate::history::error::Warning;
 use crate::history::event::{Event, EventType, Process};
-use crate::history::loading::batch::EventBatch;
-use crate::history::parsing::records::{ParsedRecord, RecordSyntax, split_records};
+use crate::history::fields::mapping::{Mapping, find_member};
+use crate::history::formats::records::{ParsedRecord, RecordSyntax, split_records};
 use crate::history::parsing::syntax::{Cursor, ParseError};
+use crate::history::rows::batch::EventBatch;
 use crate::history::value::Value;
 
 /// Returns whether `head`, the start of a file, looks like a `watch.json` from etcd's robustness

@@ -8,9 +8,9 @@
 
 use rustc_hash::FxHashMap;
 
-use super::detect::Format;
 use crate::history::event::EventType;
-use crate::history::loading::batch::{EventRow, InternTables};
+use crate::history::format::Format;
+use crate::history::rows::batch::{EventRow, InternTables};
 use crate::history::value::intern::ValueId;
 
 /// Names of read operations. A read takes no argument, so a value in its invocation must be a key.

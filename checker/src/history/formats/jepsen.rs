@@ -8,12 +8,12 @@
 //! runs.
 
 use crate::history::error::count_newlines;
-use crate::history::loading::batch::EventBatch;
+use crate::history::fields::fragment::Fragment;
 use crate::history::loading::blocks::{self, FileBlock};
 use crate::history::parsing::edn::{EdnParser, is_space};
 use crate::history::parsing::syntax::{Cursor, ParseError, ParserBuffers};
-use crate::history::records::fragment::Fragment;
 use crate::history::records::numbering::is_one_line;
+use crate::history::rows::batch::EventBatch;
 
 /// Returns the characters of `text` without white space and comments, for format detection.
 pub(crate) fn chars_without_space_or_comments(text: &str) -> impl Iterator<Item = char> + '_ {

@@ -5,17 +5,18 @@
 //! Porcupine's etcd recordings are such logs from 2014, with the prefix `INFO  jepsen.util - `.
 //! Events have no time or index, so line order is event order.
 
-use super::mapped_reader::{RecordReader, integer_value};
-use super::mapping::Mapping;
+use super::mapped_reader::RecordReader;
 use crate::history::error::Warning;
 use crate::history::event::{Event, EventType, Process};
-use crate::history::loading::batch::EventBatch;
-use crate::history::loading::event_builder::EventBuilder;
+use crate::history::fields::fragment::Fragment;
+use crate::history::fields::mapping::Mapping;
+use crate::history::formats::records::{ParsedRecord, ParsedRecords};
 use crate::history::parsing::edn::EdnParser;
-use crate::history::parsing::records::{ParsedRecord, ParsedRecords};
 use crate::history::parsing::syntax::{Cursor, ParseError, ParserBuffers};
-use crate::history::records::fragment::Fragment;
+use crate::history::rows::batch::EventBatch;
+use crate::history::rows::event_builder::EventBuilder;
 use crate::history::value::Value;
+use crate::history::value::number::integer_value;
 
 /// Prefix of every event in Porcupine's etcd recordings.
 const ETCD_PREFIX: &str = "INFO  jepsen.util - ";

@@ -9,21 +9,22 @@
 
 use std::io::{self, Read, Write};
 
-use super::detect::Format;
 use super::edn_writer::too_deep_error;
 use super::jsonl_fast_path::FastLineParser;
-use super::mapping::Mapping;
 use crate::history::error::{LocatedProblem, Position, Problem, count_newlines};
 use crate::history::event::Event;
-use crate::history::loading::batch::EventBatch;
+use crate::history::fields::fragment::Fragment;
+use crate::history::fields::mapping::Mapping;
+use crate::history::format::Format;
+use crate::history::formats::records;
+use crate::history::formats::records::RecordSyntax;
 use crate::history::loading::blocks::{self, ChunkReader, FileBlock, StreamChunk};
 use crate::history::parsing::json::JsonParser;
-use crate::history::parsing::records::{self, RecordSyntax};
 use crate::history::parsing::syntax::{
     MAX_DEPTH, ParseError, ParseErrorKind, ParserBuffers, decode_utf8,
 };
-use crate::history::records::fragment::Fragment;
 use crate::history::records::numbering::is_one_line;
+use crate::history::rows::batch::EventBatch;
 use crate::history::value::value_serde;
 
 /// Writes an event as one line, in a single write.

@@ -10,12 +10,12 @@ use std::sync::Arc;
 
 use rustc_hash::FxHashMap;
 
-use super::mapping::RecordField;
-use super::unused_fields::is_jepsen_field;
 use crate::history::event::EventType;
-use crate::history::loading::batch::{EventBatch, EventRow, InternTables, InternedProcess};
-use crate::history::loading::event_builder::lowercase_built_in_name;
+use crate::history::fields::mapping::RecordField;
+use crate::history::fields::vocabulary::is_jepsen_field;
 use crate::history::parsing::syntax::MAX_ITEMS;
+use crate::history::rows::batch::{EventBatch, EventRow, InternTables, InternedProcess};
+use crate::history::rows::event_builder::lowercase_built_in_name;
 use crate::history::value::Value;
 use crate::history::value::intern::{NameId, ValueId};
 

@@ -4,16 +4,16 @@
 //! return times, as in Porcupine. Each is reduced to one compact row as soon as it is parsed.
 //! Whatever depends on the whole file is decided from those rows in [`RecordReader::finish`].
 
-use super::mapping::{Mapping, RecordField};
 use crate::history::error::Warning;
-use crate::history::loading::batch::EventBatch;
+use crate::history::fields::mapping::{Mapping, RecordField};
+use crate::history::fields::recorded_outcome::OutcomeCounts;
+use crate::history::formats::records::{ParsedRecord, ParsedRecords};
 use crate::history::parsing::json::JsonParser;
-use crate::history::parsing::records::{ParsedRecord, ParsedRecords};
 use crate::history::parsing::syntax::ParseError;
 use crate::history::records::flat_record::{FlatRecord, ROOT};
-use crate::history::records::outcomes::OutcomeCounts;
 use crate::history::records::row_collector::{RecordPlace, RowCollector};
 use crate::history::records::suggestions::{MAX_SAMPLED_RECORDS, suggest_mapping};
+use crate::history::rows::batch::EventBatch;
 use crate::history::value::Value;
 
 /// Converts records that are already parsed to events.
@@ -156,16 +156,12 @@ impl<'m> RecordReader<'m> {
     }
 }
 
-pub(crate) fn integer_value(number: i128) -> Value {
-    i64::try_from(number).map_or_else(|_| Value::Number(number.to_string().into()), Value::Int)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::history::event::Event;
+    use crate::history::formats::records::{RecordSyntax, stream_records};
     use crate::history::operation::History;
-    use crate::history::parsing::records::{RecordSyntax, stream_records};
     use crate::history::read::read_bytes;
 
     /// Many recorders omit a zero fraction, so one file can have both `1.5` and `2` as times in

@@ -1,6 +1,7 @@
 //! The file formats of histories: their detection, and a reader for each.
 
 pub(crate) mod completion_only;
+pub(crate) mod csv_table;
 pub(crate) mod detect;
 pub(crate) mod edn_writer;
 pub(crate) mod etcd;
@@ -10,7 +11,7 @@ pub(crate) mod jepsen_log;
 pub mod jsonl;
 mod jsonl_fast_path;
 pub(crate) mod mapped_reader;
-pub(crate) mod mapping;
 pub mod rash;
-pub(crate) mod unused_fields;
+pub(crate) mod records;
 pub(crate) mod versioned_kv;
+pub(crate) mod whole_text;

@@ -5,16 +5,16 @@
 //! first put. A put that returned `ErrVersion` counts as failed; its reason is not checked.
 
 use super::mapped_reader::RecordReader;
-use super::mapping::{Alias, Mapping, find_member};
 use crate::history::error::Warning;
 use crate::history::event::EventType;
-use crate::history::loading::batch::EventBatch;
-use crate::history::parsing::records::{ParsedRecord, for_each_json_record};
+use crate::history::fields::datum::Datum;
+use crate::history::fields::mapping::{Alias, Mapping, find_member};
+use crate::history::formats::records::{ParsedRecord, for_each_json_record};
 use crate::history::parsing::syntax::ParseError;
-use crate::history::records::flat_record::Datum;
 use crate::history::records::numbering::is_one_line;
-use crate::history::records::reading::Rule;
 use crate::history::records::row_builder::RowBuilder;
+use crate::history::rows::batch::EventBatch;
+use crate::history::rows::reading::Rule;
 use crate::history::value::Value;
 
 /// Reads `text`, whose first record is `first`, if all of its records have the labs' form.

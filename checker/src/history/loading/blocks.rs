@@ -7,10 +7,10 @@
 use std::io::{self, Read};
 use std::ops::Range;
 
-use super::batch::EventBatch;
 use crate::common::threads;
 use crate::history::error::{count_newlines, line_of};
 use crate::history::parsing::syntax::{ParseError, decode_utf8};
+use crate::history::rows::batch::EventBatch;
 
 /// Target block size: small enough to spread over threads, large enough to amortise scheduling.
 const BLOCK_BYTES: usize = 1 << 18;

@@ -6,7 +6,7 @@
 //! sets become sorted lists, and a tagged literal loses its tag.
 
 use super::syntax::{Cursor, ParseError, ParserBuffers};
-use crate::history::loading::event_builder::EventBuilder;
+use crate::history::rows::event_builder::EventBuilder;
 use crate::history::value::Value;
 use crate::history::value::number::with_canonical_numbers;
 

@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 
 use super::syntax::{Cursor, ParseError, ParserBuffers};
-use crate::history::loading::event_builder::EventBuilder;
+use crate::history::rows::event_builder::EventBuilder;
 use crate::history::value::Value;
 use crate::history::value::value_serde::decode_tagged_object;
 

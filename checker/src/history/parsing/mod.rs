@@ -1,9 +1,6 @@
-//! Parsers for the notations that several formats share: JSON, EDN, CSV and timestamps.
+//! Parsers for the notations that several formats share: JSON and EDN.
 
-pub(crate) mod csv_table;
 pub(crate) mod edn;
+pub mod exact_json;
 pub(crate) mod json;
-pub(crate) mod records;
 pub(crate) mod syntax;
-pub(crate) mod time;
-pub(crate) mod whole_text;

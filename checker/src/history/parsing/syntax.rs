@@ -1,13 +1,13 @@
 //! Code shared by the JSON and EDN parsers: a text cursor, parse errors that distinguish truncation
 //! from bad syntax, and a cache of short strings.
 
+use std::hash::Hasher;
 use std::sync::Arc;
 
 use rustc_hash::FxHasher;
-use std::hash::Hasher;
 
 use crate::history::error::Problem;
-use crate::history::formats::detect::Format;
+use crate::history::format::Format;
 use crate::history::value::Value;
 
 /// Maximum nesting depth of values. It prevents stack overflows when they are parsed, compared or

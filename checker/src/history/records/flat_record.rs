@@ -11,10 +11,11 @@ use std::slice;
 
 use rustc_hash::FxHashMap;
 
-use super::outcome_words::Signal;
 use super::suggestions::suggest_mapping;
-use super::vocabulary::is_named;
-use crate::history::formats::mapping::{Mapping, RecordField};
+use crate::history::fields::datum::Datum;
+use crate::history::fields::mapping::{Mapping, RecordField};
+use crate::history::fields::outcome_words::Signal;
+use crate::history::fields::vocabulary::is_named;
 use crate::history::parsing::json::JsonParser;
 use crate::history::parsing::syntax::{ParseError, ParserBuffers};
 use crate::history::value::Value;
@@ -42,34 +43,6 @@ pub(crate) enum Cell {
     /// A JSON object whose members have columns of their own.
     Object(Range<usize>),
     Value(Value),
-}
-
-/// A field's value, which is borrowed if it is text.
-#[derive(Clone, Debug)]
-pub(crate) enum Datum<'r> {
-    Int(i64),
-    Text(&'r str),
-    /// Any other value, except nil.
-    Other(Value),
-}
-
-impl Datum<'_> {
-    pub(crate) fn to_value(&self) -> Value {
-        match self {
-            Datum::Int(int) => Value::Int(*int),
-            Datum::Text(text) => Value::text(text),
-            Datum::Other(value) => value.clone(),
-        }
-    }
-
-    /// Formats the value as [`Value::name`] does.
-    pub(crate) fn name(&self) -> Cow<'_, str> {
-        match self {
-            Datum::Int(int) => Cow::Owned(int.to_string()),
-            Datum::Text(text) => Cow::Borrowed(text),
-            Datum::Other(value) => Cow::Owned(value.name()),
-        }
-    }
 }
 
 /// A field path that occurs in the file.

@@ -5,15 +5,11 @@
 //! 0, an argument of `increment` or `decrement` that is always 0, and an empty key.
 
 pub(crate) mod flat_record;
-pub(crate) mod fragment;
 pub(crate) mod numbering;
-pub(crate) mod outcome_words;
 pub(crate) mod outcomes;
 mod process_allocator;
-pub(crate) mod reading;
 pub(crate) mod row_builder;
 pub(crate) mod row_collector;
 mod signals;
 pub(crate) mod suggestions;
 mod timeline;
-pub(crate) mod vocabulary;

@@ -9,15 +9,15 @@
 //!
 //! Files that are merged into one history are interpreted together.
 
-use std::sync::Arc;
+use rustc_hash::FxHashSet;
 
-use rustc_hash::{FxHashMap, FxHashSet};
-
-use super::outcome_words::Status;
-use super::signals::{Signals, Source};
-use super::vocabulary::FunctionKind;
 use crate::history::event::EventType;
-use crate::history::loading::batch::InternTables;
+use crate::history::fields::outcome_words::Status;
+use crate::history::fields::recorded_outcome::{
+    OutcomeCounts, RecordedOutcome, ResultKind, Signals, Source,
+};
+use crate::history::fields::vocabulary::FunctionKind;
+use crate::history::rows::batch::InternTables;
 use crate::history::value::Value;
 use crate::history::value::intern::ValueId;
 
@@ -32,34 +32,6 @@ pub(super) fn is_zero_value(value: ValueId, tables: &InternTables) -> bool {
         None => Some(value) == ValueId::from_inline_int(0),
     }
 }
-
-/// What a recorded result says about whether its operation was answered.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) enum ResultKind {
-    /// See [`is_zero_value`].
-    Zero,
-    /// A value that some update wrote, in a read whose other fields deny that it has one.
-    Written,
-    /// Anything else, which may be a placeholder such as -1 or an error's text.
-    Other,
-}
-
-/// Everything about a completion on which its meaning depends.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct RecordedOutcome {
-    pub(super) f: Arc<str>,
-    pub(super) kind: EventType,
-    pub(super) signals: Signals,
-    pub(super) result: ResultKind,
-    /// Whether the status is 1, so that 0 may be `false` or an enumeration's default.
-    pub(super) is_status_one: bool,
-    /// Whether a field other than `Ok` could say that the outcome is unknown, or the user has stated
-    /// that none is.
-    pub(super) can_state_unknown: bool,
-}
-
-/// The number of completions with each recorded outcome.
-pub(crate) type OutcomeCounts = FxHashMap<RecordedOutcome, usize>;
 
 /// The meaning of a recorded outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

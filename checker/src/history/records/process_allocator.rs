@@ -16,7 +16,7 @@ use rustc_hash::FxHashMap;
 
 use crate::common::text::one_line;
 use crate::history::event::EventType;
-use crate::history::loading::batch::{EventRow, InternedProcess};
+use crate::history::rows::batch::{EventRow, InternedProcess};
 use crate::history::value::intern::{NameId, NameTable, ValueId};
 
 /// The reason why a client needs another process.
@@ -167,7 +167,7 @@ impl ProcessAllocator {
 
 #[cfg(test)]
 mod tests {
-    use crate::history::formats::mapping::Mapping;
+    use crate::history::fields::mapping::Mapping;
     use crate::history::operation::History;
     use crate::history::read::{Loaded, ReadOptions, load_mapped, load_reader};
 

@@ -5,14 +5,15 @@ use std::sync::Arc;
 
 use rustc_hash::{FxHashMap, FxHasher};
 
-use super::flat_record::{Datum, FlatRecord};
-use super::outcome_words::{Status, parse_phase};
-use super::vocabulary::FunctionKind;
+use super::flat_record::FlatRecord;
 use crate::common::text::quote;
 use crate::history::event::{EventType, Process};
-use crate::history::formats::mapping::{Alias, Mapping, RecordField};
-use crate::history::loading::batch::{EventRow, InternTables, InternedProcess};
-use crate::history::loading::event_builder::{
+use crate::history::fields::datum::Datum;
+use crate::history::fields::mapping::{Alias, Mapping, RecordField};
+use crate::history::fields::outcome_words::{Status, parse_phase};
+use crate::history::fields::vocabulary::FunctionKind;
+use crate::history::rows::batch::{EventRow, InternTables, InternedProcess};
+use crate::history::rows::event_builder::{
     is_transaction, lowercase_built_in_name, parse_process, parse_unsigned,
 };
 use crate::history::value::Value;

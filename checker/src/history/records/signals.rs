@@ -1,36 +1,15 @@
 //! Collects what the outcome fields of one record say, such as `Err`, `status`, `Ok` and `Found`.
 
-use super::flat_record::Datum;
-use super::outcome_words::{Signal, Status, parse_flag};
 use super::row_builder::RowBuilder;
-use super::vocabulary::FunctionKind;
 use crate::history::event::EventType;
-use crate::history::formats::mapping::Alias;
+use crate::history::fields::datum::Datum;
+use crate::history::fields::mapping::Alias;
+use crate::history::fields::outcome_words::{Signal, Status, parse_flag};
+use crate::history::fields::recorded_outcome::{Signals, Source};
+use crate::history::fields::vocabulary::FunctionKind;
 use crate::history::value::Value;
 use crate::history::value::intern::ValueId;
 use crate::history::value::number::with_canonical_numbers;
-
-/// Where a status comes from. A later variant overrules an earlier one.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(super) enum Source {
-    #[default]
-    KnownWords,
-    Mapping,
-    /// A flag that says that the outcome is unknown, so that the other fields are unset.
-    UnknownFlag,
-}
-
-/// What the outcome fields of one completion mean, whatever their names and spellings.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub(super) struct Signals {
-    /// Whether the record's `type` states the outcome.
-    pub(super) is_stated: bool,
-    pub(super) source: Source,
-    pub(super) status: Option<Status>,
-    pub(super) has_status_field: bool,
-    pub(super) ok: Option<bool>,
-    pub(super) found: Option<bool>,
-}
 
 /// The outcome fields of one completion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

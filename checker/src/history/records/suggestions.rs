@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use super::flat_record::{FlatRecord, ROOT};
-use super::outcome_words::{Signal, Status, parse_phase};
-use super::vocabulary::{FIELD_SYNONYMS, RESULT_SYNONYMS, is_named};
 use crate::common::text::quote;
 use crate::history::event::EventType;
-use crate::history::formats::mapping::{Mapping, RecordField};
-use crate::history::formats::unused_fields::standard_field_for_synonym;
+use crate::history::fields::mapping::{Mapping, RecordField};
+use crate::history::fields::outcome_words::{Signal, Status, parse_phase};
+use crate::history::fields::vocabulary::{FIELD_SYNONYMS, RESULT_SYNONYMS, is_named};
+use crate::history::rows::unused_fields::standard_field_for_synonym;
 use crate::history::value::Value;
 
 /// Number of records from whose fields a mapping is suggested.

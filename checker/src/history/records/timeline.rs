@@ -21,9 +21,9 @@ use std::collections::{BTreeMap, BinaryHeap};
 use rustc_hash::FxHashMap;
 
 use super::process_allocator::{ProcessAllocator, SplitCause};
-use super::reading::{Reading, Rule};
 use crate::history::event::EventType;
-use crate::history::loading::batch::{EventRow, InternedProcess};
+use crate::history::rows::batch::{EventRow, InternedProcess};
+use crate::history::rows::reading::{Reading, Rule};
 use crate::history::value::intern::ValueId;
 
 /// An operation with the times of its call and return.

@@ -3,7 +3,6 @@
 //! One type covers JSON, EDN and the binary format. Equality is structural, so the same history
 //! yields equal values in every format.
 
-pub mod exact_json;
 pub(crate) mod intern;
 pub(crate) mod number;
 pub(crate) mod value_serde;

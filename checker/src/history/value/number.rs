@@ -100,3 +100,7 @@ fn contains_number(value: &Value) -> bool {
         _ => false,
     }
 }
+
+pub(crate) fn integer_value(number: i128) -> Value {
+    i64::try_from(number).map_or_else(|_| Value::Number(number.to_string().into()), Value::Int)
+}

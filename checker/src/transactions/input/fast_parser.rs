@@ -10,11 +10,11 @@
 use super::history::{Datum, History, OpKind};
 use super::history_builder::{HistoryBuilder, is_separator, parse_plain_int};
 use crate::history::event::EventType;
-use crate::history::formats::detect::Format;
-use crate::history::formats::unused_fields::needs_general_parser;
+use crate::history::format::Format;
 use crate::history::operation::Outcome;
 use crate::history::outline::{ClientEvent, MAX_OUTLINED_LINE, OutlineBuilder};
 use crate::history::read::Loaded;
+use crate::history::rows::unused_fields::needs_general_parser;
 use crate::history::value::Value;
 
 /// The result of the fast parser.

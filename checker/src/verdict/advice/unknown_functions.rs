@@ -2,8 +2,8 @@
 //! supports.
 
 use crate::common::text::quote;
+use crate::history::fields::vocabulary::is_named;
 use crate::history::operation::History;
-use crate::history::records::vocabulary::is_named;
 use crate::model::known_functions;
 
 /// Minimum normalised Damerau-Levenshtein similarity for a name to count as a typo.

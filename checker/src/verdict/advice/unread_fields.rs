@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 
 use crate::common::text::{one_line, quote};
-use crate::history::formats::mapping::RecordField;
-use crate::history::formats::unused_fields::{UnusedField, standard_field_for_synonym};
+use crate::history::fields::mapping::RecordField;
+use crate::history::fields::outcome_words::Signal;
+use crate::history::fields::vocabulary::{FIELD_SYNONYMS, is_named};
 use crate::history::operation::History;
 use crate::history::records::flat_record::SIGNAL_FIELDS;
-use crate::history::records::outcome_words::Signal;
-use crate::history::records::vocabulary::{FIELD_SYNONYMS, is_named};
+use crate::history::rows::unused_fields::{UnusedField, standard_field_for_synonym};
 use crate::verdict::doubts::unread_fields::varying;
 use crate::verdict::error::CONVERSION_ADVICE;
 use crate::verdict::guarantees::first_violated;

@@ -5,9 +5,9 @@
 
 use super::{Checked, Doubt, OtherReading, with_indeterminate};
 use crate::common::text::one_line;
+use crate::history::fields::fragment::{Fragment, Loss};
+use crate::history::fields::vocabulary::FunctionKind;
 use crate::history::operation::{History, OpId, Operation, Outcome};
-use crate::history::records::fragment::{Fragment, Loss};
-use crate::history::records::vocabulary::FunctionKind;
 use crate::history::value::Value;
 
 /// Maximum number of lost records that are examined one by one.

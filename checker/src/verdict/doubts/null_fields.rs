@@ -2,10 +2,10 @@
 
 use rustc_hash::FxHashMap;
 
-use crate::history::formats::mapping::RecordField;
+use crate::history::fields::mapping::RecordField;
+use crate::history::fields::vocabulary::FunctionKind;
 use crate::history::operation::{History, NEVER, Operation, Outcome};
-use crate::history::records::reading::{INDETERMINATE, Rule};
-use crate::history::records::vocabulary::FunctionKind;
+use crate::history::rows::reading::{INDETERMINATE, Rule};
 use crate::history::value::Value;
 use crate::history::value::intern::ValueId;
 use crate::verdict::spec::Spec;

@@ -3,7 +3,7 @@
 use super::{Checked, Doubt, OtherReading, is_recorded_by_run};
 use crate::collections::Collection;
 use crate::consistency::clocks::Clocks;
-use crate::history::formats::mapping::Mapping;
+use crate::history::fields::mapping::Mapping;
 use crate::history::operation::Operation;
 use crate::verdict::input::subject::Subject;
 

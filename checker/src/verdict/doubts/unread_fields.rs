@@ -6,11 +6,11 @@ use rustc_hash::FxHashMap;
 
 use super::{Checked, Doubt, OtherReading, with_indeterminate};
 use crate::common::text::{one_line, quote};
-use crate::history::formats::mapping::RecordField;
-use crate::history::formats::unused_fields::{UnusedField, standard_field_for_synonym};
+use crate::history::fields::mapping::RecordField;
+use crate::history::fields::outcome_words::Status;
+use crate::history::fields::vocabulary::{FunctionKind, is_named};
 use crate::history::operation::{History, Operation, Outcome};
-use crate::history::records::outcome_words::Status;
-use crate::history::records::vocabulary::{FunctionKind, is_named};
+use crate::history::rows::unused_fields::{UnusedField, standard_field_for_synonym};
 use crate::history::value::Value;
 use crate::verdict::spec::Spec;
 

@@ -14,7 +14,7 @@ use flate2::read::DeflateDecoder;
 use flate2::write::DeflateEncoder;
 
 use crate::history::event::Event;
-use crate::history::formats::detect::Format;
+use crate::history::format::Format;
 use crate::history::formats::jsonl;
 use crate::history::read::{ReadOptions, read_bytes_with};
 

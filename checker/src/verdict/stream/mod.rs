@@ -39,7 +39,7 @@ use super::run_markers;
 use super::spec::{Spec, unreadable};
 use crate::history::error::{Problem, ReadError};
 use crate::history::event::{Event, EventType, Process};
-use crate::history::formats::detect::Format;
+use crate::history::format::Format;
 use crate::history::operation::History;
 use crate::history::read::{LoadError, Loaded};
 use crate::history::value::Value;

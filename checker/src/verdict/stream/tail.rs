@@ -11,9 +11,9 @@ use flate2::bufread::GzDecoder;
 use super::growing::GrowingError;
 use crate::history::error::ReadError;
 use crate::history::event::Event;
-use crate::history::formats::detect::Format;
-use crate::history::loading::decode::MAX_LINE;
+use crate::history::format::Format;
 use crate::history::loading::rotated::Rotated;
+use crate::history::read::decode::MAX_LINE;
 use crate::history::read::{ReadOptions, read_bytes_with};
 
 /// Number of bytes read at a time.

@@ -26,8 +26,8 @@ use rashomon_nemesis::internal::language::directive::Directive;
 use rashomon_nemesis::internal::language::fault::Fault;
 use rashomon_nemesis::internal::language::fault::node_fault::KeptFaults;
 use rashomon_nemesis::internal::language::nodes::{Cluster, NodeSet};
+use rashomon_nemesis::internal::language::schedule::random::plan::Steps;
 use rashomon_nemesis::internal::language::schedule::{Scope, Step, Trigger};
-use rashomon_nemesis::internal::random::plan::Steps;
 use rashomon_nemesis::{Action, FaultPlan, Node, Part};
 
 use super::active_faults::ActiveFaults;

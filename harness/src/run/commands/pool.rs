@@ -12,10 +12,10 @@ use std::time::{Duration, Instant};
 
 use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 use rashomon_nemesis::Node;
-use rashomon_nemesis::internal::os::connection_watch::ConnectionWatch;
+use rashomon_nemesis::internal::inject::processes::connection_watch::ConnectionWatch;
+use rashomon_nemesis::internal::inject::processes::guest::{Guest, GuestCommand};
 use rashomon_nemesis::internal::os::exchange::tail::ChangeNotifier;
 use rashomon_nemesis::internal::os::exchange::{Exchange, Outbox, QuietRequest};
-use rashomon_nemesis::internal::os::guest::{Guest, GuestCommand};
 use rashomon_nemesis::internal::os::journal::MARK;
 
 use super::outage_window::OutageWindow;

@@ -1,11 +1,12 @@
 //! Recognises the files that must stay out of a run's directory, and finds the secrets that the user's
 //! programs may print.
 
-use rashomon_checker::internal::history::loading::decode::to_text_lossy;
 use std::ffi::OsStr;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
+
+use rashomon_checker::internal::history::read::decode::to_text_lossy;
 
 use super::Inputs;
 use super::project::has_source_extension;

@@ -34,15 +34,15 @@ use crate::inject::disk::DiskError;
 use crate::inject::disk::volume::Volume;
 use crate::inject::injector::InjectError;
 use crate::inject::link::LinkImpact;
+use crate::inject::processes::child::{LogFilter, SpawnEnvironment};
+use crate::inject::processes::process::{Launch, NodeProcess};
 use crate::inject::supervisor::Supervisor;
 use crate::language::fault::link_fault::LinkFault;
 use crate::language::grudge::Grudge;
 use crate::language::nodes::Node;
-use crate::os::child::{LogFilter, SpawnEnvironment};
 use crate::os::exchange::Exchange;
 use crate::os::journal::{CleanupJournal, JournalError};
 use crate::os::open_sockets;
-use crate::os::process::{Launch, NodeProcess};
 use crate::os::process_set::ProcessSet;
 use crate::os::tool::IP;
 use confinement::root_overlay::KeptOverlays;
@@ -218,7 +218,7 @@ impl Hosts {
     }
 
     /// Creates a network namespace for each node and records them in `journal`, so that
-    /// [`heal`](crate::os::journal::heal::heal) can remove them if this process is killed.
+    /// [`heal`](crate::inject::heal::heal) can remove them if this process is killed.
     ///
     /// # Errors
     /// Fails like [`Hosts::open`], or if the journal cannot be written.

@@ -7,9 +7,9 @@ use std::time::{Duration, Instant};
 use super::InjectError;
 use crate::inject::external_clock;
 use crate::inject::network::Network;
+use crate::inject::processes::process::NodeProcess;
 use crate::language::fault::node_fault::{KeptFaults, NodeFault, Part, Percent};
 use crate::language::syntax::display_time;
-use crate::os::process::NodeProcess;
 
 /// The sums of a node's forward and backward clock jumps. They are kept apart, because on a
 /// built-in node only the forward jumps also move the monotonic clock.

@@ -17,25 +17,25 @@ use std::time::{Duration, Instant};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
+#[cfg(target_os = "linux")]
+use crate::inject::clock::ClockError;
+use crate::inject::file_damage::FileChoice;
+#[cfg(target_os = "linux")]
+use crate::inject::hosts::{Hosts, HostsError};
 use crate::inject::link::{LinkError, Links};
 use crate::inject::network::Network;
+use crate::inject::processes::guest::{Guest, GuestCommand};
+use crate::inject::processes::process::{NodeProcess, ProcessError};
 use crate::language::action::Action;
-use crate::language::fault::file_fault::{FileChoice, FileFault};
+use crate::language::fault::file_fault::FileFault;
 use crate::language::fault::node_fault::{KeptFaults, NodeFault, Part};
 use crate::language::fault::shutdown::Shutdown;
 use crate::language::nodes::{Cluster, Node};
-use crate::os::guest::{Guest, GuestCommand};
-use crate::os::process::{NodeProcess, ProcessError};
 use crate::os::process_set::ProcessSet;
 use active_faults::{ActiveFaults, HealResult, inject_node_fault};
 use outcome::Outcome;
 use shutdown::stop_process;
 use stop_interrupter::StopInterrupter;
-
-#[cfg(target_os = "linux")]
-use crate::inject::clock::ClockError;
-#[cfg(target_os = "linux")]
-use crate::inject::hosts::{Hosts, HostsError};
 
 /// An error from executing an action.
 #[derive(Debug, thiserror::Error)]
@@ -282,8 +282,7 @@ impl<W: Network> Injector<W> {
     /// Returns whether the node's data directory has a file that a disk fault could affect.
     pub fn has_data_files(&self, node: Node) -> bool {
         let process = self.processes.get(&node);
-        process
-            .is_some_and(|it| crate::language::fault::file_fault::has_data_files(&it.launch().data))
+        process.is_some_and(|it| crate::inject::file_damage::has_data_files(&it.launch().data))
     }
 
     /// Returns the node's process id, if it is running.

@@ -10,9 +10,9 @@ use rustix::process::Signal;
 
 use super::{InjectError, Injector};
 use crate::inject::network::Network;
+use crate::inject::processes::process::{NodeProcess, ProcessError};
 use crate::language::fault::shutdown::Shutdown;
 use crate::language::nodes::Node;
-use crate::os::process::{NodeProcess, ProcessError};
 
 /// Time that a node gets to shut down gracefully before it is killed.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(3);

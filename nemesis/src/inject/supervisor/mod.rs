@@ -37,9 +37,9 @@ use tokio::sync::watch;
 
 use crate::inject::durable::DurableCopy;
 use crate::inject::hosts::confinement::container_files::ContainerFiles;
+use crate::inject::processes::process::Launch;
 use crate::language::fault::crash_point::{CrashPoint, Hit, SeenPoint};
 use crate::language::nodes::Node;
-use crate::os::process::Launch;
 use crate::os::{architecture, seccomp};
 use armed_points::ArmedPoints;
 use process_image::ProcessImage;

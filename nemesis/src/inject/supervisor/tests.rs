@@ -3,13 +3,13 @@
 use std::ffi::OsString;
 use std::fs;
 
+use rashomon_prerequisite::{Need, has};
 use tokio::sync::mpsc::unbounded_channel;
 
 use super::*;
+use crate::inject::processes::child::SpawnEnvironment;
+use crate::inject::processes::process::NodeProcess;
 use crate::language::fault::crash_point::CallError;
-use crate::os::child::SpawnEnvironment;
-use crate::os::process::NodeProcess;
-use rashomon_prerequisite::{Need, has};
 
 /// Only a hang reaches this limit.
 const TIMEOUT: Duration = Duration::from_secs(120);

@@ -18,8 +18,8 @@ use super::seen_points::{RunPhase, matches_pattern};
 use super::symbols::Function;
 use super::syscalls::{self, FileEffect, FileSyscall};
 use super::{Supervisor, SupervisorState};
+use crate::inject::processes::crash_signal::CrashSignal;
 use crate::language::fault::crash_point::{CallError, CrashPoint, Hit};
-use crate::os::crash_signal::CrashSignal;
 
 /// Time after a node's restart during which a crash point counts as reached during recovery.
 const RECOVERY_PHASE_LENGTH: Duration = Duration::from_secs(2);
@@ -182,7 +182,7 @@ impl Tracer {
             (0, libc::SIGTRAP) if self.on_breakpoint(state, thread) => return,
             (0, signal) => {
                 if self.command.is_none()
-                    && crate::os::crash_signal::is_unhandled_crash(thread, signal)
+                    && crate::inject::processes::crash_signal::is_unhandled_crash(thread, signal)
                     && let Some(image) = self.image_of_thread(state, thread)
                     && let Some(registers) = Registers::of(thread)
                 {

@@ -15,13 +15,13 @@ use std::fmt;
 use std::time::Duration;
 
 use super::Schedule;
+use crate::language::schedule::random::disk_faults::DiskFaults;
+use crate::language::schedule::random::fault_rounds::FaultRounds;
+use crate::language::schedule::random::generate::{FaultKind, FaultKinds};
+use crate::language::schedule::random::plan::FaultPlan;
+use crate::language::schedule::random::step_order::in_time_order;
+use crate::language::schedule::random::swarm::Mixture;
 use crate::language::syntax::{Cursor, ParseError, display_short_time, display_time};
-use crate::random::disk_faults::DiskFaults;
-use crate::random::fault_rounds::FaultRounds;
-use crate::random::generate::{FaultKind, FaultKinds};
-use crate::random::plan::FaultPlan;
-use crate::random::step_order::in_time_order;
-use crate::random::swarm::Mixture;
 
 /// Minimum interval. The times of random faults are multiples of 10 ms.
 const INTERVAL_MIN: Duration = Duration::from_millis(50);
@@ -237,7 +237,7 @@ impl FaultPlan {
 mod tests {
     use super::*;
     use crate::language::schedule::Step;
-    use crate::random::generate::FaultKind;
+    use crate::language::schedule::random::generate::FaultKind;
 
     fn drawn(kinds: &str, swarm: bool, seed: u64, time: Duration) -> FaultPlan {
         FaultPlan::Drawn { kinds: kinds.parse().expect(kinds), swarm, seed, time, nodes: 5 }

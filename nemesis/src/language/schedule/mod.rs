@@ -37,9 +37,10 @@ mod compact;
 mod interval;
 pub mod line;
 mod names;
+pub mod random;
+mod settings;
 #[cfg(test)]
 mod sequence_tests;
-mod settings;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

@@ -10,8 +10,8 @@ use proptest::test_runner::RngSeed;
 use crate::language::fault::Fault;
 use crate::language::nodes::Node;
 use crate::language::role::Role;
+use crate::language::schedule::random::plan::FaultPlan;
 use crate::language::schedule::{Schedule, Step};
-use crate::random::plan::FaultPlan;
 
 /// Every form of a step in a sequence, as it is printed. `NODES` stands for a selector.
 const STEPS: [&str; 28] = [

@@ -24,7 +24,7 @@ pub struct HealingCommand {
 }
 
 /// A function that returns the value of a variable in the commands of a store file.
-pub(super) type FindVariable = fn(&Path, &str) -> Option<String>;
+pub(crate) type FindVariable = fn(&Path, &str) -> Option<String>;
 
 /// A script with the values of its variables.
 struct Expanded<'a> {
@@ -35,7 +35,7 @@ struct Expanded<'a> {
 
 impl HealingCommand {
     /// Runs the command, and says so.
-    pub(super) fn run(&self, find_variable: FindVariable) -> Result<Vec<String>, String> {
+    pub(crate) fn run(&self, find_variable: FindVariable) -> Result<Vec<String>, String> {
         let failed = |why: String| format!("cannot {}: {why}", self.purpose);
         let Expanded { script, values } = self.expanded(find_variable).map_err(failed)?;
         let mut shell = Command::new("/bin/sh");

@@ -32,7 +32,7 @@ impl Identity {
     }
 
     /// Returns `true` if the process is stopped by a signal.
-    pub(super) fn is_stopped(self) -> bool {
+    pub(crate) fn is_stopped(self) -> bool {
         self.state() == Some('T')
     }
 
@@ -51,13 +51,13 @@ impl Identity {
 }
 
 /// Returns the kernel's boot id, which changes at every reboot.
-pub(super) fn boot_id() -> Option<String> {
+pub(crate) fn boot_id() -> Option<String> {
     let name = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
     Some(name.trim().to_owned())
 }
 
 /// Returns the name of this process's PID namespace. Process ids mean nothing in another.
-pub(super) fn pid_namespace() -> Option<std::path::PathBuf> {
+pub(crate) fn pid_namespace() -> Option<std::path::PathBuf> {
     std::fs::read_link("/proc/self/ns/pid").ok()
 }
 
@@ -71,12 +71,12 @@ mod system {
     use super::Identity;
 
     /// Returns the start time and state of process `pid`.
-    pub(super) fn stat(pid: u32) -> Option<(u64, char)> {
+    pub(crate) fn stat(pid: u32) -> Option<(u64, char)> {
         let stat = Process::new(i32::try_from(pid).ok()?).ok()?.stat().ok()?;
         Some((stat.starttime, stat.state))
     }
 
-    pub(super) fn kill(identity: Identity) -> io::Result<bool> {
+    pub(crate) fn kill(identity: Identity) -> io::Result<bool> {
         let number = i32::try_from(identity.pid).ok().and_then(Pid::from_raw);
         let Some(number) = number else { return Ok(false) };
         // Use a pidfd, because the id could be reused between the check and the signal.
@@ -102,11 +102,11 @@ mod system {
 
     use super::Identity;
 
-    pub(super) fn stat(_: u32) -> Option<(u64, char)> {
+    pub(crate) fn stat(_: u32) -> Option<(u64, char)> {
         None
     }
 
-    pub(super) fn kill(_: Identity) -> io::Result<bool> {
+    pub(crate) fn kill(_: Identity) -> io::Result<bool> {
         Ok(false)
     }
 }

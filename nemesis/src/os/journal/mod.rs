@@ -21,10 +21,9 @@
 //! holds a lock on the file while it runs. Only the entry of a fault is synced, because processes,
 //! mounts and hosts do not survive a machine crash anyway.
 
-pub mod heal;
 pub mod healing_command;
 pub mod identity;
-mod origin;
+pub(crate) mod origin;
 
 use std::collections::BTreeSet;
 use std::fs::{File, OpenOptions};
@@ -79,7 +78,7 @@ pub enum Resource {
 /// cleaned up.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(untagged)]
-enum JournalLine {
+pub(crate) enum JournalLine {
     Took {
         took: u64,
         #[serde(flatten)]
@@ -92,19 +91,19 @@ enum JournalLine {
 
 /// The first line of a journal.
 #[derive(Debug, Serialize, Deserialize)]
-struct JournalHeader {
+pub(crate) struct JournalHeader {
     /// The version of the format.
     #[serde(rename = "leases")]
-    version: u32,
+    pub(crate) version: u32,
     /// The kernel's boot id, which changes at every reboot.
-    boot: Option<String>,
-    harness: Identity,
-    pid_namespace: Option<PathBuf>,
+    pub(crate) boot: Option<String>,
+    pub(crate) harness: Identity,
+    pub(crate) pid_namespace: Option<PathBuf>,
     /// A journal without an origin has no faults.
-    origin: Option<Origin>,
+    pub(crate) origin: Option<Origin>,
 }
 
-const JOURNAL_VERSION: u32 = 1;
+pub(crate) const JOURNAL_VERSION: u32 = 1;
 
 /// Error returned when the clean-up journal cannot be written.
 #[derive(Debug, thiserror::Error)]
@@ -210,7 +209,7 @@ impl Drop for SharedJournal {
 }
 
 /// Appends a line in a single write, so that it is either complete or absent if the harness is killed.
-fn write_line(mut file: &File, line: &impl Serialize) -> io::Result<()> {
+pub(crate) fn write_line(mut file: &File, line: &impl Serialize) -> io::Result<()> {
     file.write_all((serde_json::to_string(line)? + "\n").as_bytes())
 }
 

@@ -11,16 +11,16 @@ use serde::{Deserialize, Serialize};
 
 /// The facts about a journal's file that no copy of it shares.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Origin {
+pub(crate) struct Origin {
     /// The name of the machine or container.
-    pub(super) host: String,
+    pub(crate) host: String,
     inode: u64,
     /// The nanoseconds from 1970 to the file's creation, if the file system records that.
     created: Option<u64>,
 }
 
 impl Origin {
-    pub(super) fn of(file: &File) -> io::Result<Self> {
+    pub(crate) fn of(file: &File) -> io::Result<Self> {
         let metadata = file.metadata()?;
         let created = metadata.created().ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok());
         Ok(Origin {
@@ -32,7 +32,7 @@ impl Origin {
 }
 
 /// Returns whether `file` belongs to this user, and no other can write to it.
-pub(super) fn is_own(file: &File) -> bool {
+pub(crate) fn is_own(file: &File) -> bool {
     let is_own = |metadata: std::fs::Metadata| {
         metadata.uid() == rustix::process::geteuid().as_raw() && metadata.mode() & 0o022 == 0
     };

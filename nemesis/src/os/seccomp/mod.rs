@@ -15,7 +15,7 @@ use std::sync::{LazyLock, mpsc};
 use libc::{c_long, seccomp_notif, seccomp_notif_resp, sock_filter, sock_fprog};
 use rustix::io::Errno;
 
-use super::child::on_thread;
+use super::thread::on_thread;
 
 /// Applies `filter` to the calling thread and its future children. Returns the kernel's result.
 pub(crate) fn install(filter: &[sock_filter], flags: libc::c_ulong) -> io::Result<c_long> {

@@ -15,12 +15,12 @@ use serde::Serialize;
 
 use super::performance::Performance;
 use super::{Run, Runs};
-use crate::campaign::{report_directory, short};
 use crate::document::Block;
 use crate::document::escape::{relative_url, replace_unsafe_chars};
-use crate::home::{seed_rows, sign_of};
-use crate::html::markup::script_safe_json;
+use crate::run::html::markup::script_safe_json;
+use crate::summary::campaign::{report_directory, short};
 use crate::summary::entry::{Entry, REPORT_FILE};
+use crate::summary::home::{seed_rows, sign_of};
 
 /// Number of cells in the grid.
 const CELLS_MAX: usize = 1_000_000;

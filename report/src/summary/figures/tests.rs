@@ -11,7 +11,7 @@ use rashomon_search::triage::record::{Cell, Ending, Record};
 use serde_json::{Value, json};
 
 use super::Runs;
-use crate::campaign::view::view;
+use crate::summary::campaign::view::view;
 use crate::summary::page::Stage;
 
 const PAGE_BYTES_MAX: usize = 5_000_000;

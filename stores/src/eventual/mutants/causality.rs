@@ -1,7 +1,7 @@
 //! Planted bugs in causality tracking and conflict resolution.
 
 use super::{Bug, BugEntry, LAST_WRITER_WINS, WITH_SESSIONS, WITH_SIBLINGS};
-use crate::catalogue::{Area, BugSymptom, Hunt, Mutant};
+use crate::mutant::{Area, BugSymptom, Hunt, Mutant};
 
 pub(super) const CATALOGUE_ENTRIES: &[BugEntry] = &[
     (

@@ -2,7 +2,7 @@
 //! violation reported for one is a false positive.
 
 use super::{Bug, BugEntry, LAST_WRITER_WINS, WITH_SESSIONS, WITH_SIBLINGS};
-use crate::catalogue::{Area, BugSymptom, Hunt, Mutant};
+use crate::mutant::{Area, BugSymptom, Hunt, Mutant};
 
 pub(super) const CATALOGUE_ENTRIES: &[BugEntry] = &[
     (

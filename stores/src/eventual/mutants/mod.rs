@@ -21,10 +21,11 @@ use std::sync::Arc;
 use super::Eventual;
 use super::object::{Object, Replaced, Version};
 use super::settings::{Conflicts, Settings};
-use crate::catalogue::{Mutant, Store, UnknownName};
 use crate::kv::Key;
 use crate::kv::value::Value;
+use crate::mutant::Mutant;
 use crate::replica::effects::Effects;
+use crate::unknown_name::UnknownName;
 
 /// A planted bug in the eventual store, or a harmless change that serves as a negative control. Its
 /// entry in [`table`] has the same name in kebab case.
@@ -116,10 +117,9 @@ impl FromStr for Bug {
     type Err = UnknownName;
 
     fn from_str(name: &str) -> Result<Self, UnknownName> {
-        entries()
-            .find(|(_, _, mutant)| mutant.name == name)
-            .map(|(bug, _, _)| *bug)
-            .ok_or_else(|| Store::Eventual(Settings::DEFAULT).unknown_bug(name))
+        entries().find(|(_, _, mutant)| mutant.name == name).map(|(bug, _, _)| *bug).ok_or_else(
+            || UnknownName::new("eventual store bug", name, entries().map(|(_, _, bug)| bug.name)),
+        )
     }
 }
 
@@ -172,7 +172,7 @@ mod tests {
     #[test]
     fn bug_names_are_unique_and_descriptions_complete() {
         let all = entries().map(|(bug, _, mutant)| (*bug, *mutant));
-        crate::catalogue::checks::assert_catalogue_is_valid(all, (10, 2));
+        crate::mutant::checks::assert_catalogue_is_valid(all, (10, 2));
         for (_, settings, mutant) in entries() {
             assert!(settings.check(usize::from(mutant.hunt.nodes)).is_ok(), "{}", mutant.name);
         }

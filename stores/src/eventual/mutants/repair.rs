@@ -1,8 +1,8 @@
 //! Planted bugs in deletion, hinted handoff, read repair and anti-entropy.
 
 use super::{Bug, BugEntry, LAST_WRITER_WINS, WITH_SESSIONS};
-use crate::catalogue::{Area, BugSymptom, Hunt, Mutant};
 use crate::eventual::settings::Settings;
+use crate::mutant::{Area, BugSymptom, Hunt, Mutant};
 
 pub(super) const CATALOGUE_ENTRIES: &[BugEntry] = &[
     (

@@ -1,7 +1,7 @@
 //! Planted bugs in the content and timing of replies to clients.
 
 use super::{Bug, BugEntry, OVERLAPPING_QUORUMS, WITH_SESSIONS, WITH_SIBLINGS};
-use crate::catalogue::{Area, BugSymptom, Hunt, Mutant};
+use crate::mutant::{Area, BugSymptom, Hunt, Mutant};
 
 pub(super) const CATALOGUE_ENTRIES: &[BugEntry] = &[
     (

@@ -1,7 +1,7 @@
 //! Planted bugs in membership changes.
 
 use super::Bug;
-use crate::catalogue::{Area, BugSymptom, Hunt, Mutant};
+use crate::mutant::{Area, BugSymptom, Hunt, Mutant};
 
 const CHOSEN_VALUE_MISSED: BugSymptom = BugSymptom::Invariant(
     "a quorum of the new members may miss a value that the old members chose",

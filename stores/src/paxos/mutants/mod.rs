@@ -15,11 +15,11 @@ use std::str::FromStr;
 use super::Paxos;
 use super::key_state::{CachedChosenState, Proposal, RoundPhase};
 use super::message::{Ballot, KeyOperation};
-use super::settings::Settings;
-use crate::catalogue::{Mutant, Store, UnknownName};
 use crate::kv::register::Register;
 use crate::kv::{Key, Output};
+use crate::mutant::Mutant;
 use crate::replica::effects::Effects;
+use crate::unknown_name::UnknownName;
 
 /// A planted bug in CASPaxos, or a harmless change that serves as a negative control. Its entry in
 /// [`table`] has the same name in kebab case.
@@ -114,7 +114,7 @@ impl FromStr for Bug {
         entries()
             .find(|(_, mutant)| mutant.name == name)
             .map(|(bug, _)| *bug)
-            .ok_or_else(|| Store::Paxos(Settings::DEFAULT).unknown_bug(name))
+            .ok_or_else(|| UnknownName::new("Paxos bug", name, entries().map(|(_, bug)| bug.name)))
     }
 }
 
@@ -186,6 +186,6 @@ mod tests {
 
     #[test]
     fn bug_names_are_unique_and_descriptions_complete() {
-        crate::catalogue::checks::assert_catalogue_is_valid(entries().copied(), (8, 2));
+        crate::mutant::checks::assert_catalogue_is_valid(entries().copied(), (8, 2));
     }
 }

@@ -1,7 +1,7 @@
 //! Planted bugs in leader election.
 
 use super::Bug;
-use crate::catalogue::{Area, BugSymptom, Hunt, Mutant};
+use crate::mutant::{Area, BugSymptom, Hunt, Mutant};
 
 pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
     (

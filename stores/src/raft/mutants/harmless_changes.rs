@@ -2,7 +2,7 @@
 //! reported for one is a false positive.
 
 use super::Bug;
-use crate::catalogue::{Area, BugSymptom, Hunt, Mutant};
+use crate::mutant::{Area, BugSymptom, Hunt, Mutant};
 
 pub(super) const CATALOGUE_ENTRIES: &[(Bug, Mutant)] = &[
     (

@@ -1,7 +1,7 @@
 //! Planted bugs in lease-based reads.
 
 use super::Bug;
-use crate::catalogue::{Area, BugSymptom, Hunt, Mutant};
+use crate::mutant::{Area, BugSymptom, Hunt, Mutant};
 
 /// Fault schedule for the planted bug `lease-forgotten`. One follower is cut off from the leader.
 /// Shortly afterwards the leader is isolated, and a random node crashes and restarts. The cut-off

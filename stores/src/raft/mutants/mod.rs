@@ -26,13 +26,13 @@ use super::log::{self, Index, Log, Payload, RecoveredState};
 use super::membership::Membership;
 use super::message::Chunk;
 use super::{Raft, RoleState};
-use crate::catalogue::{Mutant, Store, UnknownName};
 use crate::kv::session::Session;
 use crate::kv::{self, Command, Op};
-use crate::raft::settings::Settings;
+use crate::mutant::Mutant;
 use crate::replica::NodeId;
 use crate::replica::effects::Effects;
 use crate::replica::node_collections::NodeSet;
+use crate::unknown_name::UnknownName;
 
 /// A planted bug in Raft, or a harmless change that serves as a negative control. Its entry in
 /// `table` has the same name in kebab case.
@@ -288,7 +288,7 @@ impl FromStr for Bug {
         entries()
             .find(|(_, mutant)| mutant.name == name)
             .map(|(bug, _)| *bug)
-            .ok_or_else(|| Store::Raft(Settings::DEFAULT).unknown_bug(name))
+            .ok_or_else(|| UnknownName::new("Raft bug", name, entries().map(|(_, bug)| bug.name)))
     }
 }
 
@@ -417,6 +417,6 @@ mod tests {
 
     #[test]
     fn bug_names_are_unique_and_descriptions_complete() {
-        crate::catalogue::checks::assert_catalogue_is_valid(entries().copied(), (28, 8));
+        crate::mutant::checks::assert_catalogue_is_valid(entries().copied(), (28, 8));
     }
 }

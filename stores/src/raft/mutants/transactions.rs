@@ -1,9 +1,9 @@
 //! Planted bugs in transactions.
 
 use super::Bug;
-use crate::catalogue::{Area, BugSymptom, Hunt, Mutant};
 use crate::kv::transaction::{Step, Transaction};
 use crate::kv::{Output, Rejection, Store};
+use crate::mutant::{Area, BugSymptom, Hunt, Mutant};
 use crate::raft::isolation::Isolation;
 use crate::raft::log::{Entry, Payload};
 use crate::raft::{Raft, RoleState};

@@ -27,8 +27,9 @@ use rashomon_harness::operation::Operation;
 use rashomon_harness::plan::Plan;
 
 use crate::client::pending_connections::PendingConnections;
-use crate::databases::binary::CommonSettings;
-use crate::databases::stress_settings::{self, Padding, Stress};
+use crate::settings::binary::CommonSettings;
+use crate::settings::stress_settings;
+use crate::settings::stress_settings::{Padding, Stress};
 use dialect::{Dialect, Preparation, Style, is_command, statements};
 
 /// The mean number of transactions on one connection with `connections=short`.

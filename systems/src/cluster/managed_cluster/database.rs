@@ -17,7 +17,7 @@ use rashomon_harness::system::{BoxFuture, SystemError};
 use rashomon_nemesis::Node;
 use rashomon_nemesis::internal::inject::hosts::command_host::published_ports::PublishedPort;
 use rashomon_nemesis::internal::inject::hosts::confinement::Confinement;
-use rashomon_nemesis::internal::os::process::Launch;
+use rashomon_nemesis::internal::inject::processes::process::Launch;
 
 use super::confinement;
 use super::health::HealthCheck;
@@ -27,7 +27,7 @@ use crate::cluster::monitor::replicas::ReplicaProperties;
 use crate::cluster::monitor::restarts::{Needs, RestartPolicy};
 use crate::cluster::monitor::rules::Rules;
 use crate::cluster::upgrade::Upgrade;
-use crate::databases::config_file::Configuration;
+use crate::settings::config_file::Configuration;
 
 /// A database whose nodes Rashomon starts and stops itself.
 pub(crate) trait Database: DatabaseApi {

@@ -14,7 +14,8 @@ use rashomon_harness::internal::client::Endpoint;
 use rashomon_harness::system::Unsettled;
 use rashomon_nemesis::Node;
 use rashomon_nemesis::internal::inject::hosts::confinement::Confinement;
-use rashomon_nemesis::internal::os::runner::{self, CommandError};
+use rashomon_nemesis::internal::inject::hosts::confinement::beside::run_beside;
+use rashomon_nemesis::internal::os::runner::CommandError;
 use tokio::task::JoinSet;
 
 use super::ManagedCluster;
@@ -47,7 +48,7 @@ impl HealthCheck {
     pub(crate) async fn run(&self, pid: u32) -> Result<(), CommandError> {
         let mut command = Command::new(&self.program);
         command.args(&self.arguments);
-        runner::run_beside(pid, &self.confinement, command, self.time_limit).await.map(drop)
+        run_beside(pid, &self.confinement, command, self.time_limit).await.map(drop)
     }
 
     pub(crate) fn command_line(&self) -> String {

@@ -33,6 +33,7 @@ use rashomon_harness::internal::results::obstacle::Obstacle;
 use rashomon_harness::internal::results::remarks::Remarks;
 use rashomon_harness::internal::run_files::node_data;
 use rashomon_harness::internal::run_files::redaction::masked::Masked;
+use rashomon_harness::internal::run_files::transcript;
 use rashomon_harness::internal::system::cluster_state::{Membership, Survivors};
 use rashomon_harness::internal::system::command_environment::CommandEnvironment;
 use rashomon_harness::internal::system::membership::{Member, Reply, Task};
@@ -52,13 +53,13 @@ use rashomon_nemesis::internal::inject::hosts::loopback::sandbox::{
 use rashomon_nemesis::internal::inject::hosts::{Hosts, HostsError};
 use rashomon_nemesis::internal::inject::injector::stop_interrupter::StopInterrupter;
 use rashomon_nemesis::internal::inject::injector::{InjectError, Injector};
+use rashomon_nemesis::internal::inject::processes::guest::{Guest, GuestCommand};
+use rashomon_nemesis::internal::inject::processes::process::{Launch, NodeProcess};
 use rashomon_nemesis::internal::inject::supervisor::Supervisor;
 use rashomon_nemesis::internal::language::fault::crash_point::{CrashPoint, Hit};
 use rashomon_nemesis::internal::language::fault::node_fault::KeptFaults;
 use rashomon_nemesis::internal::os::exchange::Exchange;
-use rashomon_nemesis::internal::os::guest::{Guest, GuestCommand};
 use rashomon_nemesis::internal::os::journal::CleanupJournal;
-use rashomon_nemesis::internal::os::process::{Launch, NodeProcess};
 use rashomon_nemesis::internal::os::tool::can_mount_volumes;
 use rashomon_nemesis::{Action, FaultKind, FaultKinds, Node, Shutdown};
 
@@ -69,7 +70,6 @@ use crate::cluster::monitor::restarts::RestartPolicy;
 use crate::cluster::monitor::{DataLossFault, Monitor};
 use crate::cluster::supervision::{self, NodeSupervisors};
 use crate::cluster::upgrade;
-use crate::databases::server_version;
 use database::{Database, MembershipRequest, MembershipResult};
 use health::HealthChecks;
 use node_files::NodeFiles;
@@ -361,7 +361,6 @@ impl ManagedCluster {
             cluster.command_host = Some(host.map_err(InjectError::from)?);
         }
         cluster.run_first_health_checks().await;
-        server_version::note_versions(&plan.store, directory).await;
         // Sync all disks, so that a power loss can only lose writes made after startup.
         hosts.sync_disks().map_err(InjectError::from)?;
         cluster.supervision.end_first_start(hosts, plan.nodes);
@@ -378,7 +377,7 @@ impl ManagedCluster {
         if let Some(directory) = self.database.directory_of_confined(node) {
             self.denied_writes.watch(node, &launch.log, &directory);
         }
-        server_version::note_launch(&launch);
+        note_launch(&launch);
         self.data.push((node, launch.data.clone()));
         self.faults.monitor.watch(node, launch.log.clone(), Some(address));
         if self.database.may_complete(node) {
@@ -841,4 +840,19 @@ impl Cluster for ManagedCluster {
             }
         })
     }
+}
+
+/// Records the command of `launch`.
+fn note_launch(launch: &Launch) {
+    let words = [launch.program.as_os_str()].into_iter().chain(launch.args.iter().map(|it| &**it));
+    let quote = |word: &std::ffi::OsStr| {
+        let word = word.to_string_lossy();
+        let is_plain = |it: char| it.is_ascii_alphanumeric() || "-_=+.,:/@%".contains(it);
+        match !word.is_empty() && word.chars().all(is_plain) {
+            true => word.into_owned(),
+            // Unlike other quoting, this keeps the lines of a script.
+            false => format!("'{}'", word.replace('\'', r"'\''")),
+        }
+    };
+    transcript::note_start(words.map(quote).collect::<Vec<_>>().join(" "));
 }

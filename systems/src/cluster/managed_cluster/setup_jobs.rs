@@ -8,7 +8,7 @@ use rashomon_harness::system::SystemError;
 use rashomon_nemesis::Node;
 use rashomon_nemesis::internal::inject::hosts::Hosts;
 use rashomon_nemesis::internal::inject::injector::InjectError;
-use rashomon_nemesis::internal::os::process::{Launch, NodeProcess};
+use rashomon_nemesis::internal::inject::processes::process::{Launch, NodeProcess};
 
 use super::database::{Database, ProcessState};
 use super::{endpoint, scratch_directory};

@@ -22,9 +22,9 @@ use rashomon_nemesis::internal::inject::hosts::Hosts;
 use rashomon_nemesis::internal::inject::hosts::confinement::Confinement;
 use rashomon_nemesis::internal::inject::hosts::confinement::data_use::DataUse;
 use rashomon_nemesis::internal::inject::hosts::written_files::WrittenFiles;
+use rashomon_nemesis::internal::inject::processes::process::Launch;
 use rashomon_nemesis::internal::inject::supervisor::Supervisor;
 use rashomon_nemesis::internal::language::fault::crash_point::{CrashPoint, Hit, SeenPoint};
-use rashomon_nemesis::internal::os::process::Launch;
 use rashomon_nemesis::{Action, Node};
 
 use crate::cluster::first_start_crash::FirstStartCrash;

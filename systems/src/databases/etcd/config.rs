@@ -3,9 +3,11 @@
 use std::path::Path;
 
 use super::{SERVER_BINARY, version};
-use crate::databases::binary::{self, CommonSettings};
-use crate::databases::stress_settings::Stress;
-use crate::databases::varied_settings::{self, SERVER, Setting, Table};
+use crate::settings::binary;
+use crate::settings::binary::CommonSettings;
+use crate::settings::stress_settings::Stress;
+use crate::settings::varied_settings;
+use crate::settings::varied_settings::{SERVER, Setting, Table};
 
 /// Number of heartbeat intervals in an election timeout, as in etcd's defaults.
 pub(super) const ELECTION_TICKS: u64 = 10;

@@ -18,7 +18,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::watch::{ALL_KEYS, compaction_revision, events_of_message, parse_stream, revision};
 use super::{OperationAttempt, number, transport_error};
-use crate::databases::stress_settings;
+use crate::settings::stress_settings;
 
 /// Time for which one operation reads from the watch stream.
 const READ_DURATION: Duration = Duration::from_millis(30);

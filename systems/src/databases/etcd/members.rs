@@ -16,7 +16,7 @@ use rashomon_harness::internal::client::{DatabaseApi, Endpoint, Endpoints};
 use rashomon_harness::internal::system::membership::{Reply, Task};
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_nemesis::Node;
-use rashomon_nemesis::internal::os::process::Launch;
+use rashomon_nemesis::internal::inject::processes::process::Launch;
 use serde_json::{Value as Json, json};
 
 use super::config::merge_config;
@@ -24,7 +24,7 @@ use super::version::Version;
 use super::{EtcdGateway, PEER_PORT, settings, url};
 use crate::cluster::managed_cluster;
 use crate::cluster::managed_cluster::database::{MembershipRequest, MembershipResult};
-use crate::databases::config_file::Configuration;
+use crate::settings::config_file::Configuration;
 
 /// Timeout of a membership request.
 const CHANGE_TIMEOUT: Duration = Duration::from_millis(900);

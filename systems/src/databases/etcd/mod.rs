@@ -46,7 +46,7 @@ use rashomon_harness::operation::Operation;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
-use rashomon_nemesis::internal::os::process::Launch;
+use rashomon_nemesis::internal::inject::processes::process::Launch;
 use rashomon_nemesis::internal::os::shortage::Shortage;
 use rashomon_nemesis::internal::os::tool::Tool;
 use rashomon_nemesis::{FaultKind, FaultKinds, Node};
@@ -55,16 +55,18 @@ use tokio::sync::Mutex;
 
 use crate::client::optimistic_transaction::OptimisticTransaction;
 use crate::cluster::managed_cluster::database::{Database, MembershipRequest, MembershipResult};
-use crate::cluster::managed_cluster::{self, ManagedCluster};
+use crate::cluster::managed_cluster::{self};
 use crate::cluster::monitor::DataLossFault;
 use crate::cluster::monitor::replicas::ReplicaProperties;
 use crate::cluster::monitor::rules::{GO_PANIC_PATTERNS, Rules};
 use crate::cluster::upgrade::{self, Upgrade};
-use crate::databases::binary::{self, Binary, CommonSettings};
-use crate::databases::config_file::Configuration;
-use crate::databases::stress_settings::{Padding, Stress};
-use crate::databases::varied_settings::Chosen;
-use crate::registry::SystemEntry;
+use crate::databases::start::start_cluster;
+use crate::entry::SystemEntry;
+use crate::settings::binary;
+use crate::settings::binary::{Binary, CommonSettings};
+use crate::settings::config_file::Configuration;
+use crate::settings::stress_settings::{Padding, Stress};
+use crate::settings::varied_settings::Chosen;
 use config::{ELECTION_TICKS, TUNING, merge_config};
 use long_lived_watch::LongLivedWatch;
 use replica::RevisionChecker;
@@ -283,7 +285,7 @@ impl System for Etcd {
                 extra_settings,
                 membership_lock,
             };
-            let cluster = ManagedCluster::start(Arc::new(gateway), plan, directory).await?;
+            let cluster = start_cluster(self, Arc::new(gateway), plan, directory).await?;
             Ok(Box::new(cluster) as Box<dyn Cluster>)
         })
     }

@@ -14,7 +14,7 @@ use serde_json::{Value as Json, json};
 use super::OperationAttempt;
 use super::race::scratch_key;
 use super::watch::{ALL_KEYS, revision};
-use crate::databases::stress_settings;
+use crate::settings::stress_settings;
 
 /// The path of each kind of request, and its name in a transaction.
 const KINDS: [(&str, &str); 4] = [

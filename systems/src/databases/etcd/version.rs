@@ -5,7 +5,7 @@ use std::path::Path;
 use rashomon_nemesis::internal::os::runner;
 
 use super::config::TUNING;
-use crate::databases::binary::VERSION_TIMEOUT;
+use crate::settings::binary::VERSION_TIMEOUT;
 
 /// Returns whether the etcd binary `program` accepts `flag`. This runs the binary with the flag,
 /// because the help text does not list all flags.

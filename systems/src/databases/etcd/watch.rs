@@ -12,7 +12,7 @@ use serde_json::{Value as Json, json};
 
 use super::race::SCRATCH_START;
 use super::{EtcdGateway, OperationAttempt, number, transport_error};
-use crate::databases::stress_settings;
+use crate::settings::stress_settings;
 
 /// Time for which a watch operation collects events. etcd sends missed events to lagging watches
 /// every 100 ms, so this must be longer.

@@ -10,7 +10,7 @@ use super::schema;
 use super::session::Session;
 use crate::client::sql::dialect::statements;
 use crate::client::sql::{Session as _, names, row};
-use crate::databases::binary::CommonSettings;
+use crate::settings::binary::CommonSettings;
 
 /// Each action, with its statements.
 #[rustfmt::skip]

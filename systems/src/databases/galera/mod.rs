@@ -35,18 +35,20 @@ use rashomon_harness::plan::Plan;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
 use rashomon_nemesis::Node;
-use rashomon_nemesis::internal::os::process::Launch;
+use rashomon_nemesis::internal::inject::processes::process::Launch;
 use rashomon_nemesis::internal::os::tool::Tool;
 
 use crate::client::api::check_table;
 use crate::client::sql::{Session as _, SqlClient, SqlOptions};
 use crate::cluster::managed_cluster::database::Database;
-use crate::cluster::managed_cluster::{self, ManagedCluster};
+use crate::cluster::managed_cluster::{self};
 use crate::cluster::monitor::rules::{ExpectedExit, Rules};
-use crate::databases::binary::{self, Binary, CommonSettings};
-use crate::databases::config_file::Configuration;
-use crate::databases::stress_settings::{Padding, Stress};
-use crate::registry::SystemEntry;
+use crate::databases::start::start_cluster;
+use crate::entry::SystemEntry;
+use crate::settings::binary;
+use crate::settings::binary::{Binary, CommonSettings};
+use crate::settings::config_file::Configuration;
+use crate::settings::stress_settings::{Padding, Stress};
 use session::Session;
 use settings::TUNING;
 
@@ -226,7 +228,7 @@ impl System for Galera {
             let padding = Padding::of(&self.common, plan);
             let galera = Galera { padding, ..self.with_paths_and_config()? };
             galera.common.program.iter().try_for_each(|it| TUNING.check(&self.common, it))?;
-            let cluster = ManagedCluster::start(Arc::new(galera), plan, directory).await?;
+            let cluster = start_cluster(self, Arc::new(galera), plan, directory).await?;
             Ok(Box::new(cluster) as Box<dyn Cluster>)
         })
     }

@@ -3,9 +3,9 @@
 
 use crate::client::sql::dialect;
 use crate::client::sql::{FILLER_ROWS, names, row};
-use crate::databases::binary::CommonSettings;
-use crate::databases::stress_settings::Stress;
-use crate::databases::varied_settings::{ADAPTER, Setting};
+use crate::settings::binary::CommonSettings;
+use crate::settings::stress_settings::Stress;
+use crate::settings::varied_settings::{ADAPTER, Setting};
 
 /// The statement that creates the key-value table. It uses a binary collation, so that `cas`
 /// matches only the exact value.

@@ -2,9 +2,9 @@
 //! (`mariadbd --verbose --help`, and "wsrep_provider_options" at mariadb.com).
 
 use super::{SERVER_BINARY, schema};
-use crate::databases::binary;
-use crate::databases::stress_settings::Stress;
-use crate::databases::varied_settings::{ADAPTER, Chosen, SERVER, Setting, Table, max_value_size};
+use crate::settings::binary;
+use crate::settings::stress_settings::Stress;
+use crate::settings::varied_settings::{ADAPTER, Chosen, SERVER, Setting, Table, max_value_size};
 
 /// The section of `wsrep_provider_options`.
 const PROVIDER: &str = "provider";

@@ -12,7 +12,7 @@ use serde_json::{Value as Json, json};
 
 use super::client::{self, connect, encode};
 use super::{NatsCluster, log};
-use crate::databases::stress_settings;
+use crate::settings::stress_settings;
 
 pub(super) const ADMIN_ACTIONS: [&str; 11] = [
     "snapshot",

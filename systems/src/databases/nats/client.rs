@@ -33,7 +33,7 @@ use serde_json::{Value as Json, json};
 use super::consumer::Consumer;
 use super::requests::Choices;
 use crate::client::optimistic_transaction::{KeyValues, OptimisticTransaction};
-use crate::databases::stress_settings::Padding;
+use crate::settings::stress_settings::Padding;
 
 /// The header that makes a write conditional on the revision of its key.
 pub(super) const EXPECTED_REVISION: &str = "Nats-Expected-Last-Subject-Sequence";

@@ -7,7 +7,7 @@ use rashomon_nemesis::internal::language::duration::parse_duration;
 
 use super::settings::{self, CLUSTER, JETSTREAM};
 use super::{CLIENT_PORT, MONITOR_PORT, ROUTE_PORT};
-use crate::databases::varied_settings::{Chosen, SERVER};
+use crate::settings::varied_settings::{Chosen, SERVER};
 
 /// The settings that are removed from the user's configuration, because Rashomon controls them:
 /// addresses, logs, authentication, and the cluster.

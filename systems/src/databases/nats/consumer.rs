@@ -17,7 +17,7 @@ use serde_json::json;
 use super::admin::request;
 use super::client::{NatsConnection, RequestFailure, StoredMessage, encode};
 use super::log::STREAM;
-use crate::databases::stress_settings;
+use crate::settings::stress_settings;
 
 /// Time for which a fetch waits for the next delivery.
 const DELIVERY_TIMEOUT: Duration = Duration::from_millis(30);

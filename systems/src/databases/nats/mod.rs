@@ -41,20 +41,22 @@ use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
 use rashomon_nemesis::Node;
 use rashomon_nemesis::internal::inject::clock::ProcessClock;
-use rashomon_nemesis::internal::os::process::Launch;
+use rashomon_nemesis::internal::inject::processes::process::Launch;
 use rashomon_nemesis::internal::os::tool::Tool;
 use serde_json::Value as Json;
 
 use crate::cluster::managed_cluster::database::Database;
-use crate::cluster::managed_cluster::{self, ManagedCluster};
+use crate::cluster::managed_cluster::{self};
 use crate::cluster::monitor::DataLossFault;
 use crate::cluster::monitor::replicas::ReplicaProperties;
 use crate::cluster::monitor::rules::{GO_PANIC_PATTERNS, Rules};
 use crate::cluster::upgrade::{self, Upgrade};
-use crate::databases::binary::{self, Binary, CommonSettings};
-use crate::databases::config_file::Configuration;
-use crate::databases::stress_settings::{Padding, Stress};
-use crate::registry::SystemEntry;
+use crate::databases::start::start_cluster;
+use crate::entry::SystemEntry;
+use crate::settings::binary;
+use crate::settings::binary::{Binary, CommonSettings};
+use crate::settings::config_file::Configuration;
+use crate::settings::stress_settings::{Padding, Stress};
 use client::NatsConnection;
 use replica_changes::StreamReplicas;
 use requests::Choices;
@@ -325,7 +327,7 @@ impl System for Nats {
                 has_logs,
                 last_sequence: Arc::default(),
             };
-            let cluster = ManagedCluster::start(Arc::new(servers), plan, directory).await?;
+            let cluster = start_cluster(self, Arc::new(servers), plan, directory).await?;
             Ok(Box::new(cluster) as Box<dyn Cluster>)
         })
     }

@@ -8,7 +8,7 @@ use serde_json::{Value as Json, json};
 use super::NatsCluster;
 use super::admin::{pull_and_acknowledge, request, scratch_subject};
 use super::client::connect;
-use crate::databases::stress_settings;
+use crate::settings::stress_settings;
 
 /// The requests for each kind of object. Those in capitals are subjects of JetStream's API.
 pub(super) const REQUESTS: [&[&str]; 3] = [

@@ -10,8 +10,8 @@ use serde_json::Value as Json;
 use super::client::{
     EXPECTED_REVISION, NatsConnection, RequestFailure, StoredMessage, encode, parse_direct_reply,
 };
-use crate::databases::stress_settings;
-use crate::databases::varied_settings::{Chosen, Release};
+use crate::settings::stress_settings;
+use crate::settings::varied_settings::{Chosen, Release};
 
 /// The optional requests that a client chooses from.
 #[derive(Clone, Copy, Debug, Default)]

@@ -3,8 +3,9 @@
 use serde_json::Value as Json;
 
 use super::SERVER_BINARY;
-use crate::databases::binary;
-use crate::databases::varied_settings::{self, ADAPTER, Chosen, Setting, Table};
+use crate::settings::binary;
+use crate::settings::varied_settings;
+use crate::settings::varied_settings::{ADAPTER, Chosen, Setting, Table};
 
 /// The sections for the blocks of a server's configuration, and for that of the stream.
 pub(super) const JETSTREAM: &str = "jetstream";

@@ -26,22 +26,24 @@ use rashomon_harness::internal::system::variation::Variation;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
-use rashomon_nemesis::internal::os::process::Launch;
+use rashomon_nemesis::internal::inject::processes::process::Launch;
 use rashomon_nemesis::internal::os::tool::Tool;
 use rashomon_nemesis::{FaultKind, FaultKinds, Node};
 use serde_json::{Map, Value as Json, json};
 
 use crate::client::sql::SqlOptions;
 use crate::cluster::managed_cluster::database::Database;
-use crate::cluster::managed_cluster::{self, ManagedCluster};
+use crate::cluster::managed_cluster::{self};
 use crate::cluster::monitor::rules::{ExpectedExit, Rules};
-use crate::databases::binary::{self, Binary, CommonSettings};
-use crate::databases::config_file::Configuration;
 use crate::databases::postgres::settings::REPLICATED_TUNING;
-use crate::databases::stress_settings::Stress;
-use crate::databases::varied_settings::{Setting, Table};
+use crate::databases::start::start_cluster;
 use crate::databases::{etcd, postgres};
-use crate::registry::SystemEntry;
+use crate::entry::SystemEntry;
+use crate::settings::binary;
+use crate::settings::binary::{Binary, CommonSettings};
+use crate::settings::config_file::Configuration;
+use crate::settings::stress_settings::Stress;
+use crate::settings::varied_settings::{Setting, Table};
 
 /// The registry entry for Patroni.
 pub(crate) const PATRONI: SystemEntry = SystemEntry {
@@ -238,7 +240,7 @@ impl System for Patroni {
             let (options, clients) = (SqlOptions::new(&self.common, plan), plan.concurrency);
             let servers =
                 PatroniCluster { binaries, patroni: self.clone(), config, http, options, clients };
-            let cluster = ManagedCluster::start(Arc::new(servers), plan, directory).await?;
+            let cluster = start_cluster(self, Arc::new(servers), plan, directory).await?;
             Ok(Box::new(cluster) as Box<dyn Cluster>)
         })
     }

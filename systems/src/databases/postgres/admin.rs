@@ -13,7 +13,7 @@ use super::schema::{Schema, insert_filler};
 use super::session::Session;
 use crate::client::sql::dialect::statements;
 use crate::client::sql::{Session as _, names, row};
-use crate::databases::binary::CommonSettings;
+use crate::settings::binary::CommonSettings;
 
 /// Each action, with its statements. `{rebuild}` drops and creates the schema's index.
 #[rustfmt::skip]

@@ -31,19 +31,21 @@ use rashomon_harness::operation::Operation;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
-use rashomon_nemesis::internal::os::process::Launch;
+use rashomon_nemesis::internal::inject::processes::process::Launch;
 use rashomon_nemesis::internal::os::tool::Tool;
 use rashomon_nemesis::{FaultKind, FaultKinds, Node};
 
 use crate::client::api::check_table;
 use crate::client::sql::{Session as _, SqlClient, SqlOptions};
 use crate::cluster::managed_cluster::database::Database;
-use crate::cluster::managed_cluster::{self, ManagedCluster};
+use crate::cluster::managed_cluster::{self};
 use crate::cluster::monitor::rules::Rules;
-use crate::databases::binary::{self, Binary, CommonSettings};
-use crate::databases::config_file::Configuration;
-use crate::databases::stress_settings::Stress;
-use crate::registry::SystemEntry;
+use crate::databases::start::start_cluster;
+use crate::entry::SystemEntry;
+use crate::settings::binary;
+use crate::settings::binary::{Binary, CommonSettings};
+use crate::settings::config_file::Configuration;
+use crate::settings::stress_settings::Stress;
 use session::Session;
 use settings::TUNING;
 
@@ -169,7 +171,7 @@ impl System for Postgres {
             .filter(|it| self.level == SERIALIZABLE && it.0 != self.level);
         let varied = weaker.map(|(level, _)| {
             let name = Postgres { level, common: self.common.clone() }.name();
-            crate::databases::stress_settings::variants(&name, &[Stress::Statements.setting()])
+            crate::settings::stress_settings::variants(&name, &[Stress::Statements.setting()])
                 .pop()
                 .unwrap_or(name)
         });
@@ -215,7 +217,7 @@ impl System for Postgres {
             note_level(self.level);
             let (options, clients) = (SqlOptions::new(&self.common, plan), plan.concurrency);
             let server = Server { bin_dir, level: self.level, config, options, clients };
-            let cluster = ManagedCluster::start(Arc::new(server), plan, directory).await?;
+            let cluster = start_cluster(self, Arc::new(server), plan, directory).await?;
             Ok(Box::new(cluster) as Box<dyn Cluster>)
         })
     }

@@ -1,9 +1,9 @@
 //! The variants of the key-value table: its constraint, indexes, partitions and triggers.
 
 use crate::client::sql::{FILLER_ROWS, names, row};
-use crate::databases::binary::CommonSettings;
-use crate::databases::stress_settings::Stress;
-use crate::databases::varied_settings::{ADAPTER, Chosen, Setting};
+use crate::settings::binary::CommonSettings;
+use crate::settings::stress_settings::Stress;
+use crate::settings::varied_settings::{ADAPTER, Chosen, Setting};
 
 pub(super) const CREATE_TABLE: &str =
     "CREATE TABLE IF NOT EXISTS store (k text PRIMARY KEY, v text NOT NULL);";

@@ -17,7 +17,7 @@ use super::schema::{CREATE_TABLE, Schema};
 use super::statements;
 use crate::client::sql::dialect::{Dialect, Preparation};
 use crate::client::sql::{self, Server, ServerError, SqlOptions};
-use crate::databases::binary::CommonSettings;
+use crate::settings::binary::CommonSettings;
 
 /// Lists the statements that finish abandoned prepared transactions. Their outcome is indeterminate
 /// for their clients, so either is correct.

@@ -5,9 +5,10 @@ use rashomon_nemesis::internal::os::runner::run_blocking;
 
 use super::{SERVER_BINARY, schema};
 use crate::client::sql::TWO_PHASE;
-use crate::databases::binary::{self, CommonSettings};
-use crate::databases::stress_settings::Stress;
-use crate::databases::varied_settings::{ADAPTER, SERVER, Setting, Table, max_value_size};
+use crate::settings::binary;
+use crate::settings::binary::CommonSettings;
+use crate::settings::stress_settings::Stress;
+use crate::settings::varied_settings::{ADAPTER, SERVER, Setting, Table, max_value_size};
 
 const OFF: &[&str] = &["off"];
 const ON: &[&str] = &["on"];

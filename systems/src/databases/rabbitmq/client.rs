@@ -36,7 +36,8 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use super::{QUEUE, status};
 use crate::client::pending_connections::PendingConnections;
-use crate::databases::stress_settings::{self, Padding};
+use crate::settings::stress_settings;
+use crate::settings::stress_settings::Padding;
 
 /// Time for which an operation waits for a connection to one server.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);

@@ -35,17 +35,19 @@ use rashomon_harness::plan::Plan;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
 use rashomon_nemesis::Node;
-use rashomon_nemesis::internal::os::process::Launch;
+use rashomon_nemesis::internal::inject::processes::process::Launch;
 use rashomon_nemesis::internal::os::tool::Tool;
 
 use crate::cluster::managed_cluster::database::Database;
-use crate::cluster::managed_cluster::{self, ManagedCluster};
+use crate::cluster::managed_cluster::{self};
 use crate::cluster::monitor::rules::{ExpectedExit, Rules};
-use crate::databases::binary::{self, Binary, CommonSettings};
-use crate::databases::config_file::Configuration;
-use crate::databases::stress_settings::{Padding, Stress};
-use crate::databases::varied_settings::{Chosen, SERVER};
-use crate::registry::SystemEntry;
+use crate::databases::start::start_cluster;
+use crate::entry::SystemEntry;
+use crate::settings::binary;
+use crate::settings::binary::{Binary, CommonSettings};
+use crate::settings::config_file::Configuration;
+use crate::settings::stress_settings::{Padding, Stress};
+use crate::settings::varied_settings::{Chosen, SERVER};
 use client::{ClientOptions, DrainedMessages, RabbitConnection};
 use settings::TUNING;
 use version::Version;
@@ -231,7 +233,7 @@ impl System for RabbitMq {
             };
             let servers =
                 RabbitCluster { settings: self.clone(), program, config, drained, client };
-            let cluster = ManagedCluster::start(Arc::new(servers), plan, directory).await?;
+            let cluster = start_cluster(self, Arc::new(servers), plan, directory).await?;
             Ok(Box::new(cluster) as Box<dyn Cluster>)
         })
     }

@@ -5,10 +5,8 @@ use std::collections::BTreeMap;
 
 use super::SERVER_BINARY;
 use super::version::Version;
-use crate::databases::stress_settings::Stress;
-use crate::databases::varied_settings::{
-    ADAPTER, Chosen, REQUESTS, Setting, Table, max_value_size,
-};
+use crate::settings::stress_settings::Stress;
+use crate::settings::varied_settings::{ADAPTER, Chosen, REQUESTS, Setting, Table, max_value_size};
 
 /// The section of `advanced.config`, whose settings are named `application.key`.
 const ADVANCED: &str = "advanced";

@@ -8,7 +8,7 @@ use redis::cmd;
 use super::Redis;
 use super::client::RedisConnection;
 use super::commands::{command, expand};
-use crate::databases::stress_settings;
+use crate::settings::stress_settings;
 
 pub(super) const ADMIN_ACTIONS: [&str; 5] =
     ["rewrite-aof", "snapshot", "change-setting", "disconnect-replicas", RACE];

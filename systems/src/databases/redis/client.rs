@@ -28,7 +28,7 @@ use redis::{Client, Cmd, FromRedisValue, RedisError, cmd};
 
 use super::{Redis, SENTINEL_PORT, SERVER_PORT};
 use crate::client::optimistic_transaction::{KeyValues, OptimisticTransaction};
-use crate::databases::stress_settings::Padding;
+use crate::settings::stress_settings::Padding;
 
 /// Lua script that writes new values if all keys still have the expected ones. An empty string
 /// stands for a missing key.

@@ -25,18 +25,18 @@ use rashomon_harness::plan::Plan;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
 use rashomon_nemesis::Node;
-use rashomon_nemesis::internal::os::process::Launch;
+use rashomon_nemesis::internal::inject::processes::process::Launch;
 use rashomon_nemesis::internal::os::tool::Tool;
 use redis::{Cmd, RedisError, cmd};
 
 use super::client::{RedisConnection, STATUS_TIMEOUT};
 use super::settings::CLUSTER_TUNING;
 use super::{Redis, SERVER_PORT, START_SCRIPT};
-use crate::cluster::managed_cluster::ManagedCluster;
 use crate::cluster::managed_cluster::database::Database;
 use crate::cluster::monitor::rules::Rules;
-use crate::databases::config_file::Configuration;
-use crate::registry::SystemEntry;
+use crate::databases::start::start_cluster;
+use crate::entry::SystemEntry;
+use crate::settings::config_file::Configuration;
 
 /// The registry entry for Redis Cluster.
 pub(crate) const REDIS_CLUSTER: SystemEntry = SystemEntry {
@@ -129,7 +129,8 @@ impl System for RedisCluster {
         directory: &'a RunDir,
     ) -> BoxFuture<'a, Result<Box<dyn Cluster>, SystemError>> {
         Box::pin(async {
-            let cluster = ManagedCluster::start(
+            let cluster = start_cluster(
+                self,
                 Arc::new(RedisCluster(self.0.with_paths_and_config(&CLUSTER_TUNING, plan)?)),
                 plan,
                 directory,

@@ -10,7 +10,7 @@ use rand::RngExt;
 use redis::{Cmd, RedisError, Value as Reply, cmd};
 
 use super::client::{Comparison, RedisConnection};
-use crate::databases::stress_settings;
+use crate::settings::stress_settings;
 
 /// The commands that read and replace a value in each data type. `K` is the key, `V` the value, and
 /// `T` a temporary key in the same hash slot.

@@ -28,17 +28,21 @@ use rashomon_harness::plan::Plan;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
 use rashomon_nemesis::Node;
-use rashomon_nemesis::internal::os::process::Launch;
+use rashomon_nemesis::internal::inject::processes::process::Launch;
 use rashomon_nemesis::internal::os::tool::Tool;
 
 use crate::cluster::managed_cluster::database::Database;
-use crate::cluster::managed_cluster::{self, ManagedCluster};
+use crate::cluster::managed_cluster::{self};
 use crate::cluster::monitor::rules::Rules;
-use crate::databases::binary::{self, Binary, CommonSettings};
-use crate::databases::config_file::Configuration;
-use crate::databases::stress_settings::{self, Padding, Stress};
-use crate::databases::varied_settings::{self, SERVER, Table};
-use crate::registry::SystemEntry;
+use crate::databases::start::start_cluster;
+use crate::entry::SystemEntry;
+use crate::settings::binary;
+use crate::settings::binary::{Binary, CommonSettings};
+use crate::settings::config_file::Configuration;
+use crate::settings::stress_settings;
+use crate::settings::stress_settings::{Padding, Stress};
+use crate::settings::varied_settings;
+use crate::settings::varied_settings::{SERVER, Table};
 use settings::TUNING;
 
 /// The registry entry for Redis.
@@ -218,7 +222,7 @@ impl System for Redis {
                 is_standalone: plan.nodes == 1,
                 ..self.with_paths_and_config(&TUNING, plan)?
             };
-            let cluster = ManagedCluster::start(Arc::new(redis), plan, directory).await?;
+            let cluster = start_cluster(self, Arc::new(redis), plan, directory).await?;
             Ok(Box::new(cluster) as Box<dyn Cluster>)
         })
     }

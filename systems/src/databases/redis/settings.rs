@@ -1,9 +1,10 @@
 //! The settings of Redis's servers, sentinels and clients that can vary.
 
 use super::SERVER_BINARY;
-use crate::databases::binary;
-use crate::databases::stress_settings::Stress;
-use crate::databases::varied_settings::{self, ADAPTER, Setting, Table};
+use crate::settings::binary;
+use crate::settings::stress_settings::Stress;
+use crate::settings::varied_settings;
+use crate::settings::varied_settings::{ADAPTER, Setting, Table};
 
 /// The settings of Redis with Sentinel.
 pub(super) const TUNING: Table = Table {

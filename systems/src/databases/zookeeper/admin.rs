@@ -13,7 +13,7 @@ use zookeeper_client::{
 };
 
 use super::{client, server_line};
-use crate::databases::stress_settings;
+use crate::settings::stress_settings;
 
 pub(super) const ADMIN_ACTIONS: [&str; 3] = [RECONFIGURE, SCRATCH_TREE, RACE];
 const RECONFIGURE: &str = "reconfigure";

@@ -28,7 +28,8 @@ use zookeeper_client::{
 
 use crate::client::optimistic_transaction::{KeyValues, OptimisticTransaction};
 use crate::client::pending_connections::PendingConnections;
-use crate::databases::stress_settings::{self, Padding};
+use crate::settings::stress_settings;
+use crate::settings::stress_settings::Padding;
 
 /// Time for which an operation waits for a connection to one server. A server that has just lost
 /// its quorum accepts connections but does not respond.

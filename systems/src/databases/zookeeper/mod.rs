@@ -31,20 +31,22 @@ use rashomon_harness::plan::Plan;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
 use rashomon_nemesis::Node;
-use rashomon_nemesis::internal::os::process::Launch;
+use rashomon_nemesis::internal::inject::processes::process::Launch;
 use rashomon_nemesis::internal::os::tool::Tool;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use crate::cluster::managed_cluster::database::Database;
-use crate::cluster::managed_cluster::{self, ManagedCluster};
+use crate::cluster::managed_cluster::{self};
 use crate::cluster::monitor::replicas::ReplicaProperties;
 use crate::cluster::monitor::rules::Rules;
-use crate::databases::binary::{self, Binary, CommonSettings};
-use crate::databases::config_file::Configuration;
-use crate::databases::stress_settings::{Padding, Stress};
-use crate::databases::varied_settings::Chosen;
-use crate::registry::SystemEntry;
+use crate::databases::start::start_cluster;
+use crate::entry::SystemEntry;
+use crate::settings::binary;
+use crate::settings::binary::{Binary, CommonSettings};
+use crate::settings::config_file::Configuration;
+use crate::settings::stress_settings::{Padding, Stress};
+use crate::settings::varied_settings::Chosen;
 use client::ZooKeeperConnection;
 use settings::{SYNC_LIMIT, TUNING};
 
@@ -227,7 +229,7 @@ impl System for ZooKeeper {
             let (sync, padding) = (self.sync, Padding::of(&self.common, plan));
             let servers =
                 ZooKeeperEnsemble { sync, padding, chosen, extra_settings, java, jar, config };
-            let cluster = ManagedCluster::start(Arc::new(servers), plan, directory).await?;
+            let cluster = start_cluster(self, Arc::new(servers), plan, directory).await?;
             Ok(Box::new(cluster) as Box<dyn Cluster>)
         })
     }

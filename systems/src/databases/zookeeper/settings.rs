@@ -3,8 +3,9 @@
 use std::path::Path;
 
 use super::SERVER_BINARY;
-use crate::databases::stress_settings::Stress;
-use crate::databases::varied_settings::{self, Chosen, Release, SERVER, Setting, Table};
+use crate::settings::stress_settings::Stress;
+use crate::settings::varied_settings;
+use crate::settings::varied_settings::{Chosen, Release, SERVER, Setting, Table};
 
 /// The value of `syncLimit` without a user configuration, and with a chosen `tickTime`.
 pub(super) const SYNC_LIMIT: u32 = 5;

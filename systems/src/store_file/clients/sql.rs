@@ -37,7 +37,7 @@ fn protocol(url: &Template<MemberScope>) -> Result<SqlProtocol, String> {
             connect: SqlConnection::<crate::databases::galera::session::Session>::boxed,
         }),
         #[cfg(not(feature = "galera"))]
-        true => Err(crate::registry::needs_feature("the client for mysql:// URLs", "galera")),
+        true => Err(crate::entry::needs_feature("the client for mysql:// URLs", "galera")),
         #[cfg(feature = "postgres")]
         false => Ok(SqlProtocol {
             query: |url, statement| {
@@ -47,7 +47,7 @@ fn protocol(url: &Template<MemberScope>) -> Result<SqlProtocol, String> {
             connect: SqlConnection::<crate::databases::postgres::session::Session>::boxed,
         }),
         #[cfg(not(feature = "postgres"))]
-        false => Err(crate::registry::needs_feature("the client for postgres:// URLs", "postgres")),
+        false => Err(crate::entry::needs_feature("the client for postgres:// URLs", "postgres")),
     }
 }
 

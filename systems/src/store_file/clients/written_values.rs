@@ -8,7 +8,7 @@ use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use rashomon_checker::history::Value;
-use rashomon_checker::internal::history::value::exact_json;
+use rashomon_checker::internal::history::parsing::exact_json;
 use rashomon_harness::operation::Operation;
 use rashomon_harness::plan::WorkloadName;
 
@@ -219,7 +219,7 @@ fn double_bits(value: &Value) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
-    use rashomon_checker::internal::history::value::exact_json;
+    use rashomon_checker::internal::history::parsing::exact_json;
 
     use super::*;
 

@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use rashomon_checker::internal::history::value::exact_json;
+use rashomon_checker::internal::history::parsing::exact_json;
 use rashomon_harness::internal::client::{Endpoint, Endpoints};
 use rashomon_harness::operation::Operation;
 use rashomon_harness::run::run_dir::RunDir;

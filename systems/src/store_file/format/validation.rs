@@ -16,7 +16,7 @@ use super::{environment, settings};
 use crate::cluster::monitor::rules::ExpectedExit;
 use crate::store_file::containers::compose::MountSource;
 use crate::store_file::containers::services::ServiceSelection;
-use crate::store_file::nodes::faults::FaultCommands;
+use crate::store_file::nodes::external::faults::FaultCommands;
 use crate::store_file::nodes::server_command::exec_server;
 
 const NAME_CHARACTERS: &str = "lower-case letters, digits and hyphens";

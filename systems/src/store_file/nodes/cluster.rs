@@ -17,10 +17,10 @@ use rashomon_harness::system::{BoxFuture, SystemError};
 use rashomon_nemesis::Node;
 
 use super::command::{self, NodeCommandTemplate};
-use super::healing_journal::HealingJournal;
+use super::external::healing_journal::HealingJournal;
+use super::external::own_keys::{KeyPrefixConnection, OwnKeys};
+use super::external::request_stats::RequestStats;
 use super::leader::LeaderCache;
-use super::own_keys::{KeyPrefixConnection, OwnKeys};
-use super::request_stats::RequestStats;
 use super::{custom_faults, external, steps};
 use crate::store_file::clients::client_program::process::StartTime;
 use crate::store_file::clients::client_program::{ClientProcesses, WarmClientPool};

@@ -15,7 +15,7 @@ use rashomon_nemesis::{Action, Node};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
-use super::request_stats::RequestStats;
+use super::external::request_stats::RequestStats;
 use super::steps::PROBE_TIMEOUT;
 use crate::cluster::monitor::fault_conditions::FaultConditions;
 use crate::cluster::monitor::rules::Rules;

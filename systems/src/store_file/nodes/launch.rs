@@ -22,7 +22,7 @@ use rashomon_nemesis::internal::inject::hosts::confinement::container::{
 use rashomon_nemesis::internal::inject::hosts::confinement::process_namespace::process_namespace_error;
 use rashomon_nemesis::internal::inject::hosts::confinement::process_settings::User;
 use rashomon_nemesis::internal::inject::hosts::loopback::sandbox::has_namespaces;
-use rashomon_nemesis::internal::os::process::Launch;
+use rashomon_nemesis::internal::inject::processes::process::Launch;
 use rashomon_nemesis::internal::os::seccomp::seccomp_listener_error;
 
 use super::cluster::StoreFileCluster;

@@ -7,21 +7,17 @@ pub(crate) mod command;
 mod crash_detection;
 pub(crate) mod custom_faults;
 pub(crate) mod external;
-pub(crate) mod faults;
 pub(crate) mod first_start;
-pub(crate) mod healing_journal;
 pub(crate) mod host_names;
 #[cfg(target_os = "linux")]
 mod launch;
 pub(crate) mod leader;
 #[cfg(target_os = "linux")]
 pub(crate) mod namespaces;
-pub(crate) mod own_keys;
 #[cfg(target_os = "linux")]
 pub(crate) mod private_view;
 #[cfg(target_os = "linux")]
 mod project;
-mod request_stats;
 pub(crate) mod server_command;
 #[cfg(target_os = "linux")]
 mod shared_files;

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use std::fs;
 
 use rashomon_checker::history::Value;
+use rashomon_checker::internal::history::parsing::exact_json;
 use rashomon_checker::internal::history::read::read_file;
-use rashomon_checker::internal::history::value::exact_json;
 
 use super::{assert_outcome, test_and_check};
 use crate::support::{CommandOutput, Need, TestDir};

@@ -6,7 +6,7 @@ use super::END_MARKER;
 use super::value::{decode_value, put_value};
 use super::varint::{Cursor, DecodeError, put_text, put_varint, unzigzag, zigzag};
 use crate::history::event::EventType;
-use crate::history::loading::batch::{EventBatch, EventRow, InternTables, InternedProcess};
+use crate::history::rows::batch::{EventBatch, EventRow, InternTables, InternedProcess};
 use crate::history::value::Value;
 use crate::history::value::intern::{NameId, ValueId};
 

@@ -5,8 +5,8 @@ use std::io::{self, Read};
 use super::varint::DecodeError;
 use super::{END_MARKER, MAGIC, VERSION, block};
 use crate::history::error::{Problem, Warning};
-use crate::history::formats::detect::Format;
-use crate::history::loading::batch::EventBatch;
+use crate::history::format::Format;
+use crate::history::rows::batch::EventBatch;
 
 /// Length of the file header and of each block header, in bytes.
 pub(super) const HEADER_LEN: usize = 16;

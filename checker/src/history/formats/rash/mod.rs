@@ -49,8 +49,8 @@ use std::io::Read;
 
 use crate::common::threads;
 use crate::history::error::{LocatedProblem, Problem, Warning};
-use crate::history::loading::batch::EventBatch;
 use crate::history::loading::blocks;
+use crate::history::rows::batch::EventBatch;
 use frame::{BlockReader, VerifiedBlock};
 
 /// Magic number of the binary format. Like PNG's, it is not valid text, and it contains CR and LF

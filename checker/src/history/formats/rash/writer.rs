@@ -9,8 +9,8 @@ use super::value::estimated_size;
 use crate::history::error::Problem;
 use crate::history::event::Event;
 use crate::history::formats::edn_writer::too_deep_error;
-use crate::history::loading::batch::EventBatch;
 use crate::history::parsing::syntax::MAX_DEPTH;
+use crate::history::rows::batch::EventBatch;
 
 /// Maximum number of events per block: enough to amortise its dictionaries, few enough for parallel
 /// reads.

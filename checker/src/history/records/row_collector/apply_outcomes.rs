@@ -6,15 +6,17 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::RowCollector;
 use crate::history::event::EventType;
-use crate::history::formats::mapping::{Alias, RecordField};
-use crate::history::loading::batch::EventRow;
-use crate::history::records::flat_record::{Column, Datum, ROOT};
-use crate::history::records::outcome_words::{Signal, Status};
-use crate::history::records::outcomes::{
-    Conventions, Decision, OutcomeCounts, RecordedOutcome, ResultKind, is_zero_value,
+use crate::history::fields::datum::Datum;
+use crate::history::fields::mapping::{Alias, RecordField};
+use crate::history::fields::outcome_words::{Signal, Status};
+use crate::history::fields::recorded_outcome::{
+    OutcomeCounts, RecordedOutcome, ResultKind, Source,
 };
-use crate::history::records::signals::{OutcomeFields, Source, status_of_alias};
-use crate::history::records::vocabulary::{FunctionKind, has_optional_argument};
+use crate::history::fields::vocabulary::{FunctionKind, has_optional_argument};
+use crate::history::records::flat_record::{Column, ROOT};
+use crate::history::records::outcomes::{Conventions, Decision, is_zero_value};
+use crate::history::records::signals::{OutcomeFields, status_of_alias};
+use crate::history::rows::batch::EventRow;
 use crate::history::value::Value;
 use crate::history::value::intern::ValueId;
 

@@ -5,12 +5,12 @@
 
 use super::{Fields, RowCollector};
 use crate::history::event::EventType;
-use crate::history::formats::mapping::RecordField;
-use crate::history::loading::batch::EventRow;
+use crate::history::fields::mapping::RecordField;
+use crate::history::fields::vocabulary::{FunctionKind, has_optional_argument};
 use crate::history::parsing::syntax::ParseError;
 use crate::history::records::flat_record::FlatRecord;
 use crate::history::records::outcomes::is_zero_value;
-use crate::history::records::vocabulary::{FunctionKind, has_optional_argument};
+use crate::history::rows::batch::EventRow;
 use crate::history::value::intern::ValueId;
 
 /// Where the value of a record is stored.

@@ -3,13 +3,14 @@
 
 use super::RowCollector;
 use crate::history::event::EventType;
-use crate::history::formats::mapping::RecordField;
+use crate::history::fields::mapping::RecordField;
+use crate::history::fields::outcome_words::{Signal, Status, mentions_timeout};
+use crate::history::fields::recorded_outcome::{RecordedOutcome, ResultKind, Source};
+use crate::history::fields::vocabulary::FunctionKind;
 use crate::history::records::flat_record::Column;
-use crate::history::records::outcome_words::{Signal, Status, mentions_timeout};
-use crate::history::records::outcomes::{Conventions, Decision, RecordedOutcome, ResultKind};
-use crate::history::records::reading::{INDETERMINATE, Rule};
-use crate::history::records::signals::{OutcomeFields, Source};
-use crate::history::records::vocabulary::FunctionKind;
+use crate::history::records::outcomes::{Conventions, Decision};
+use crate::history::records::signals::OutcomeFields;
+use crate::history::rows::reading::{INDETERMINATE, Rule};
 use crate::history::value::Value;
 
 impl RowCollector<'_> {

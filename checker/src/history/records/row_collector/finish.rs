@@ -2,16 +2,18 @@
 
 use super::RowCollector;
 use crate::history::event::EventType;
-use crate::history::formats::mapping::RecordField;
-use crate::history::formats::unused_fields::UnusedFields;
-use crate::history::loading::batch::{EventBatch, EventRow, InternTables};
+use crate::history::fields::datum::Datum;
+use crate::history::fields::mapping::RecordField;
+use crate::history::fields::recorded_outcome::OutcomeCounts;
+use crate::history::fields::vocabulary::{FunctionKind, has_optional_argument};
 use crate::history::operation::FINAL_READS;
 use crate::history::parsing::syntax::ParseError;
-use crate::history::records::flat_record::{Datum, FlatRecord};
-use crate::history::records::outcomes::{OutcomeCounts, is_zero_value};
-use crate::history::records::reading::{INDETERMINATE, Rule};
+use crate::history::records::flat_record::FlatRecord;
+use crate::history::records::outcomes::is_zero_value;
 use crate::history::records::timeline;
-use crate::history::records::vocabulary::{FunctionKind, has_optional_argument};
+use crate::history::rows::batch::{EventBatch, EventRow, InternTables};
+use crate::history::rows::reading::{INDETERMINATE, Rule};
+use crate::history::rows::unused_fields::UnusedFields;
 use crate::history::value::Value;
 use crate::history::value::intern::{NameId, ValueId};
 

@@ -11,22 +11,23 @@ use std::cell::OnceCell;
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use self::combined_values::{CombinedValues, Slot};
-use super::flat_record::{Datum, FlatRecord};
+use super::flat_record::FlatRecord;
 use super::process_allocator::ProcessAllocator;
-use super::reading::Reading;
 use super::row_builder::{RecordType, RowBuilder};
 use super::signals::OutcomeFields;
 use super::timeline::RecordedOperation;
 use crate::common::text::{one_line, quote};
 use crate::history::event::EventType;
-use crate::history::formats::mapped_reader::integer_value;
-use crate::history::formats::mapping::{Mapping, RecordField};
-use crate::history::formats::unused_fields::UnusedFields;
-use crate::history::loading::batch::{EventRow, InternedProcess};
-use crate::history::loading::event_builder::is_transaction;
+use crate::history::fields::datum::Datum;
+use crate::history::fields::mapping::{Mapping, RecordField};
+use crate::history::fields::time::{DateZones, TimeUnit, has_fraction, is_unset, to_nanoseconds};
 use crate::history::parsing::syntax::ParseError;
-use crate::history::parsing::time::{DateZones, TimeUnit, has_fraction, is_unset, to_nanoseconds};
+use crate::history::rows::batch::{EventRow, InternedProcess};
+use crate::history::rows::event_builder::is_transaction;
+use crate::history::rows::reading::Reading;
+use crate::history::rows::unused_fields::UnusedFields;
 use crate::history::value::intern::ValueId;
+use crate::history::value::number::integer_value;
 
 /// The fields that cause false violations if a converter has left them null by mistake.
 const NEVER_ALWAYS_NULL: [RecordField; 3] =

@@ -2,12 +2,12 @@
 
 use super::{Fields, RowCollector};
 use crate::history::event::EventType;
-use crate::history::formats::mapping::RecordField;
+use crate::history::fields::mapping::RecordField;
+use crate::history::fields::outcome_words::Signal;
+use crate::history::fields::vocabulary::FunctionKind;
 use crate::history::records::flat_record::FlatRecord;
-use crate::history::records::outcome_words::Signal;
 use crate::history::records::row_builder::RecordType;
 use crate::history::records::signals::OutcomeFields;
-use crate::history::records::vocabulary::FunctionKind;
 use crate::history::value::intern::ValueId;
 
 impl RowCollector<'_> {

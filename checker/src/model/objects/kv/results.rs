@@ -10,8 +10,8 @@ use rustc_hash::FxHashSet;
 
 use super::KvFunction::{self, Append, Cas, Delete, Get, Put};
 use super::{found_nothing, is_empty};
+use crate::history::fields::outcome_words::Status;
 use crate::history::operation::{History, Meaning, OpId, Operation, Outcome};
-use crate::history::records::outcome_words::Status;
 use crate::history::value::Value;
 use crate::history::value::intern::ValueId;
 

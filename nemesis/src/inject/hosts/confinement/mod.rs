@@ -10,6 +10,7 @@
 //! instance of the same database. Confinement protects against misconfiguration, not against a
 //! malicious binary.
 
+pub mod beside;
 pub mod container;
 pub mod container_files;
 pub mod data_use;

@@ -16,8 +16,8 @@ use rustix::process::{Gid, Resource, Rlimit, Uid, getrlimit, setrlimit};
 use rustix::thread::{UnshareFlags, move_into_link_name_space};
 
 use super::{Confinement, drop_capabilities, mounts};
-use crate::os::child::on_thread;
 use crate::os::seccomp::{self, bpf};
+use crate::os::thread::on_thread;
 
 /// The names of resource limits, as Docker's `ulimits` has them.
 const LIMITS: [(&str, Resource); 16] = [

@@ -16,7 +16,7 @@ use super::Confinement;
 use super::process_namespace::Init;
 use super::process_settings::{USER_SYSCALLS, User, skip_syscalls};
 use super::user_switches::{USER_SWITCH_LOOP, UserSwitches};
-use crate::os::crash_signal::{CrashSignal, FATAL_SIGNALS};
+use crate::inject::processes::crash_signal::{CrashSignal, FATAL_SIGNALS};
 use crate::os::seccomp::bpf::{self, ALLOW, REPORT, SKIP, if_argument_is, if_call};
 use crate::os::seccomp::{self, Answer, install, install_with_listener, seccomp_listener_error};
 

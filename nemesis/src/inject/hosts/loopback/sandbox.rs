@@ -20,9 +20,8 @@ use super::addresses::Subnet;
 use crate::language::nodes::Node;
 use crate::os::process_set::ProcessSet;
 use crate::os::seccomp::seccomp_listener_error;
+use crate::os::tool::DIRECTORY_VARIABLE;
 
-/// The variable that names the directory of a sandbox without namespaces to the processes in it.
-const DIRECTORY_VARIABLE: &str = "RASHOMON_NODE_FILES";
 const TAGS_PER_SANDBOX: u64 = 1_000_000;
 /// The free space from which `/dev/shm` holds the nodes' files. Docker's has only 64 MiB.
 const MIN_SHARED_MEMORY_BYTES: u64 = 2 << 30;
@@ -38,7 +37,7 @@ rm -rf "$DIRECTORY" || { sleep 1; chmod -R u+rwx "$DIRECTORY"; rm -rf "$DIRECTOR
 
 /// Returns `false` if this process runs in a [`sandbox_without_namespaces`].
 pub fn has_namespaces() -> bool {
-    std::env::var_os(DIRECTORY_VARIABLE).is_none()
+    !crate::os::tool::lacks_namespaces()
 }
 
 /// Returns the directory for the nodes' files, which disappears with the sandbox.

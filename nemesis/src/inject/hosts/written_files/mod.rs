@@ -21,9 +21,9 @@ use super::Hosts;
 use super::confinement::Confinement;
 use super::confinement::container_files::{ContainerFiles, FileRole, open_unnoticed};
 use crate::inject::disk::volume::FILLER_FILE;
+use crate::inject::processes::process::Launch;
 use crate::language::nodes::Node;
 use crate::os::mappings::{SharedMapping, shared_mappings};
-use crate::os::process::Launch;
 use mount_watch::MountWatch;
 
 /// Maximum number of uncovered files that are remembered.

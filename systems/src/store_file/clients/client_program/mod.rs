@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use rashomon_checker::history::Value;
-use rashomon_checker::internal::history::value::exact_json;
+use rashomon_checker::internal::history::parsing::exact_json;
 use rashomon_harness::embedded::Attempt;
 use rashomon_harness::internal::client::connection::{Connection, SessionKind};
 use rashomon_harness::internal::client::{Endpoint, Endpoints, TIMEOUT};

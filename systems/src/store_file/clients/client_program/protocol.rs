@@ -5,7 +5,7 @@
 //! so that clients written for either format work. Responses are accepted in both formats.
 
 use rashomon_checker::history::Value;
-use rashomon_checker::internal::history::value::exact_json;
+use rashomon_checker::internal::history::parsing::exact_json;
 use rashomon_harness::embedded::Attempt;
 use rashomon_harness::internal::client::unchecked_refusal;
 use rashomon_harness::operation::Operation;

@@ -1,10 +1,10 @@
 //! Decodes the body of an HTTP response, and decides whether it can be trusted to be what the store
 //! sent.
 
-use rashomon_checker::internal::history::loading::decode::to_text_lossy;
 use std::io::{self, Read};
 
 use flate2::read::{DeflateDecoder, MultiGzDecoder, ZlibDecoder};
+use rashomon_checker::internal::history::read::decode::to_text_lossy;
 use reqwest::header::{CONTENT_ENCODING, CONTENT_LENGTH, HeaderMap, HeaderName, TRANSFER_ENCODING};
 use serde_json::Value as Json;
 

@@ -16,7 +16,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use rashomon_checker::history::Value;
-use rashomon_checker::internal::history::value::exact_json;
+use rashomon_checker::internal::history::parsing::exact_json;
 use rashomon_harness::embedded::Attempt;
 use rashomon_harness::internal::client::connection::{Connection, NO_VERSION, SessionKind};
 use rashomon_harness::internal::client::status::NotServing;

@@ -12,7 +12,7 @@ use std::ops::RangeInclusive;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use rashomon_checker::history::Value;
-use rashomon_checker::internal::history::value::exact_json;
+use rashomon_checker::internal::history::parsing::exact_json;
 use rashomon_harness::internal::run_files::redaction::redact;
 use serde::{Deserialize, Deserializer, de::Error as _};
 use serde_json::{Map, Value as Json};

@@ -39,7 +39,7 @@ use crate::store_file::clients::tls::TlsSettings;
 use crate::store_file::containers::compose::Project;
 use crate::store_file::containers::services::ServiceSelection;
 use crate::store_file::nodes::custom_faults::CustomFault;
-use crate::store_file::nodes::faults::FaultCommands;
+use crate::store_file::nodes::external::faults::FaultCommands;
 use crate::store_file::nodes::leader::Leader;
 use crate::store_file::nodes::topology::Topology;
 use request::{Request, RequestLine};

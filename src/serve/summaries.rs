@@ -1,0 +1,96 @@
+//! The row and the page of a campaign, a hunt or a comparison. They show what `rashomon report` does.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use rashomon_campaign::internal::runner::Failure;
+use rashomon_campaign::internal::runner::page::render_page;
+use rashomon_campaign::internal::runner::reported::applied_issues;
+use rashomon_campaign::internal::runner::stored::Stored;
+use rashomon_report::internal::comparison::page;
+use rashomon_report::internal::summary::SummaryView;
+use rashomon_report::internal::summary::campaign::short;
+use rashomon_report::internal::summary::home::Campaign;
+use rashomon_report::internal::summary::page::Stage;
+use rashomon_search::campaign::log::Loaded;
+use rashomon_search::campaign::summary::Summary;
+use rashomon_search::triage::record::Ending;
+
+use crate::compare;
+use crate::compare::stored::StoredComparison;
+
+/// The name under which a directory's page is served or exported. Its own `index.html` may be
+/// missing or out of date, and the home page needs that name.
+pub(super) const PAGE_NAME: &str = "summary.html";
+
+/// Returns whether `directory` holds a campaign, a hunt or a comparison.
+pub(super) fn is_in(directory: &Path) -> bool {
+    !logs_in(directory).is_empty() || directory.join(compare::DATA_FILE).is_file()
+}
+
+/// Returns the directories with the logs of the campaign or hunt in `directory`: that directory
+/// itself, or its subdirectories if they all hold shards of one plan.
+pub(super) fn logs_in(directory: &Path) -> Vec<PathBuf> {
+    if Loaded::is_in(directory) {
+        return vec![directory.to_owned()];
+    }
+    let entries = fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path());
+    let mut shards: Vec<_> =
+        entries.filter(|path| !path.is_symlink() && Loaded::is_in(path)).collect();
+    shards.sort();
+    let [first, others @ ..] = &shards[..] else { return Vec::new() };
+    let is_one_plan = Loaded::plan_in(first).is_ok_and(|plan| {
+        let is_same = |other: &PathBuf| Loaded::plan_in(other).is_ok_and(|other| other == plan);
+        (2..=plan.shards as usize).contains(&shards.len()) && others.iter().all(is_same)
+    });
+    if is_one_plan { shards } else { Vec::new() }
+}
+
+/// Returns the row of `directory`, which is called `run` and last changed at `at`. If its files cannot
+/// be read, the row says why.
+pub(super) fn row(run: &str, at: u64, directory: &Path) -> Campaign {
+    let without_seeds = |verdict, sentence| Campaign {
+        run: run.to_owned(),
+        at,
+        verdict,
+        sentence,
+        first: 0,
+        rows: Vec::new(),
+        kinds: Vec::new(),
+    };
+    let row = if !logs_in(directory).is_empty() {
+        read_campaign(directory).map(|(stored, summary, view)| Campaign {
+            verdict: view.verdict,
+            sentence: format!("{}: {}; {}", view.title, view.headline, view.sentence),
+            ..Campaign::of(run.to_owned(), at, &stored.plan, &stored.records(), &summary)
+        })
+    } else {
+        StoredComparison::read(directory)
+            .map(|stored| without_seeds(stored.verdict().into(), stored.title()))
+    };
+    row.unwrap_or_else(|error| without_seeds(Ending::Unknown, short(&error.to_string())))
+}
+
+/// Returns the page of `directory`.
+pub(super) fn page(directory: &Path) -> Option<String> {
+    if logs_in(directory).is_empty() {
+        let page = Some(directory.join(compare::PAGE_FILE)).filter(|page| !page.is_symlink());
+        let rebuilt = || StoredComparison::read(directory).ok()?.rebuild(directory).ok();
+        return fs::read_to_string(page?)
+            .ok()
+            .or_else(|| Some(page::render(&rebuilt()?, directory)));
+    }
+    let (stored, _, view) = read_campaign(directory).ok()?;
+    Some(render_page(directory, &view, &stored, Stage::Finished))
+}
+
+fn read_campaign(directory: &Path) -> Result<(Stored, Summary, SummaryView), Failure> {
+    let directories = logs_in(directory);
+    let mut loaded = Loaded::read(directories.first().ok_or("the logs are gone")?)?;
+    for shard in &directories[1..] {
+        loaded.add(Loaded::read(shard)?).map_err(|plans| plans.join(" differs from "))?;
+    }
+    let (stored, mut summary) = Stored::read_all(loaded, &directories, applied_issues(directory)?)?;
+    let view = stored.view(&mut summary, &directories, directory);
+    Ok((stored, summary, view))
+}
