@@ -79,7 +79,7 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
     let stores: Result<Vec<_>, _> =
         arguments.stores.iter().map(|name| registry::find(name)).collect();
     let stores = stores?;
-    if stores.iter().any(|store| store.needs_hosts())
+    if stores.iter().any(|store| store.properties().needs_hosts())
         && let Some(exit_code) = rerun_in_sandbox()?
     {
         return Ok(exit_code);

@@ -98,7 +98,12 @@ pub(super) fn run(arguments: &CompareArguments) -> Exit {
         print_stderr!("warning: --nemesis does not apply to `compare` with a --schedule");
     }
     for store in stores {
-        store.0.setup_notes().iter().for_each(|note| print_stderr!("note: {store}: {note}"));
+        store
+            .0
+            .properties()
+            .setup_notes
+            .iter()
+            .for_each(|note| print_stderr!("note: {store}: {note}"));
     }
     for (store, candidate) in capabilities.iter().zip(candidates) {
         // A live run reports these notes as its warnings.
@@ -168,7 +173,7 @@ fn common_workload(
             first => Ok::<_, Failure>(first),
         }
     };
-    let names = stores[0].0.own_workloads().into_iter().map(|it| it.name);
+    let names = stores[0].0.properties().own_workloads.into_iter().map(|it| it.name);
     let mut names = WorkloadName::all().map(|it| it.name).chain(names);
     match requested {
         Some(name) => resolve(name),
@@ -246,7 +251,8 @@ fn resolve_arguments(arguments: &CompareArguments) -> Result<Resolved, Failure> 
     if let Some(kind) = nemesis.0.iter().find(|kind| is_requested && !is_supported(kind)) {
         return Err(format!("--nemesis {}: not supported by any of the stores", kind.name()).into());
     }
-    let timeouts = stores.iter().map(|store| store.0.operation_timeout().as_millis() as u64);
+    let timeouts =
+        stores.iter().map(|store| store.0.properties().operation_timeout.as_millis() as u64);
     let longest = timeouts.fold(Plan::OPERATION_TIMEOUT_MS, u64::max);
     let random = FaultPlan::Drawn { kinds: nemesis.clone(), swarm: false, seed: 0, time, nodes };
     let shared = SharedPlan {

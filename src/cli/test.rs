@@ -36,7 +36,7 @@ impl TestArguments {
         let plan = request.plan(&*store.0)?;
         let mut notes = request.notes(&*store.0, &plan);
         if parse_store(&plan.store).is_ok() {
-            notes.extend(store.0.setup_notes());
+            notes.extend(store.0.properties().setup_notes);
         } else if self.trace_nodes {
             notes.push("--trace-nodes applies only to the built-in stores".into());
         }

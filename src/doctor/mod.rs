@@ -167,8 +167,8 @@ pub(crate) async fn examine_inside(area: Area) -> Vec<ProbeReport> {
 pub(crate) fn is_relevant(system: &dyn System, area: Area) -> bool {
     match area {
         Area::Program => true,
-        Area::Processes | Area::Clocks | Area::Hosts => system.needs_hosts(),
-        Area::Links | Area::Nodes => !system.needs_hosts(),
+        Area::Processes | Area::Clocks | Area::Hosts => system.properties().needs_hosts(),
+        Area::Links | Area::Nodes => !system.properties().needs_hosts(),
         // No store requires these fault groups. They matter only to users who write their own tests
         // of external binaries.
         Area::HostsAsRoot | Area::Disks => false,

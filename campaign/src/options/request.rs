@@ -44,7 +44,7 @@ impl PlanOptions {
 
     /// Returns the workloads with which a campaign tests `store`.
     pub fn campaign_workloads(&self, store: &dyn System) -> Vec<String> {
-        let own = store.own_workloads();
+        let own = store.properties().own_workloads;
         if self.has_all_workloads() {
             let built_in = workload::ALL.iter().map(|workload| workload.name);
             let built_in =
@@ -84,7 +84,7 @@ impl PlanOptions {
 
     fn faults(&self, store: &dyn System) -> Result<Option<Nemesis>, Failure> {
         match (&self.schedule, self.nemesis.first().map(String::as_str)) {
-            (None, Some(Cell::WALK)) if store.has_virtual_time() => Ok(None),
+            (None, Some(Cell::WALK)) if store.properties().has_virtual_time => Ok(None),
             (None, kinds) => {
                 Ok(kinds.map(str::parse).transpose().map_err(|why| format!("--nemesis: {why}"))?)
             }

@@ -19,7 +19,7 @@ impl ScheduleArgument {
     /// Returns the schedule for `store`.
     pub(crate) fn for_store(&self, store: &dyn System) -> Result<Schedule, Unsuitable> {
         let steps = expand_roles(&self.steps, store)?;
-        self.check(Schedule::parse_with_names(&steps, &store.node_names()))
+        self.check(Schedule::parse_with_names(&steps, &store.properties().node_names))
             .map_err(|error| Unsuitable(format!("--schedule: {error}")))
     }
 

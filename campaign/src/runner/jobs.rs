@@ -49,7 +49,7 @@ impl Job {
 
     /// Returns whether the job's store is a Rust library in virtual time.
     pub(crate) fn has_virtual_time(&self) -> bool {
-        matches!(&self.work, JobKind::Live(store, _) if store.has_virtual_time())
+        matches!(&self.work, JobKind::Live(store, _) if store.properties().has_virtual_time)
     }
 }
 
@@ -159,7 +159,7 @@ pub(crate) fn fit_to_stores(
         }
         notes.extend(request.notes(&**store, &plan));
         let name = as_given(&plan.store);
-        notes.extend(store.setup_notes().iter().map(|note| format!("{name}: {note}")));
+        notes.extend(store.properties().setup_notes.iter().map(|note| format!("{name}: {note}")));
         stores.push(capabilities);
     }
     Capabilities::check_together(&stores)?;
@@ -181,11 +181,12 @@ pub fn build_live_run_plan(
             profile: &profile,
             nodes: plan.nodes,
             kinds: &profile.faults,
-            election_time: store.election_time(),
+            election_time: store.properties().election_time,
             writes: (plan.rate * plan.time_limit_s / 2.0) as u64,
             time_limit: plan.time_limit(),
         };
-        let lines = run.library_walks(store.admin_actions(), &mut stream(seed, Stream::LinkFault));
+        let lines = run
+            .library_walks(store.properties().admin_actions, &mut stream(seed, Stream::LinkFault));
         let schedule = Schedule::of_lines(seed, &lines, (false, None));
         plan.faults = FaultPlan::Given(schedule.ok_or("--time-limit is too long for a walk")?);
     }
@@ -199,5 +200,7 @@ pub fn name_of_faults(store: &dyn System, request: &Request, plan: &Plan) -> Str
 
 /// Returns whether the faults are a random walk, which is the default in virtual time.
 fn is_walk(store: &dyn System, request: &Request) -> bool {
-    store.has_virtual_time() && request.nemesis.is_none() && request.nemesis_interval.is_none()
+    store.properties().has_virtual_time
+        && request.nemesis.is_none()
+        && request.nemesis_interval.is_none()
 }

@@ -38,7 +38,7 @@ impl CampaignExecutor<'_> {
         let (cell, seed) = triaged.findings.first()?.to_minimise.clone()?;
         let job = self.jobs.iter().find(|job| job.part.cell == cell)?;
         let JobKind::Live(store, _) = &job.work else { return None };
-        if !store.has_virtual_time()
+        if !store.properties().has_virtual_time
             || !self.limits.repeats_violations
             || self.limits.minimising_time.is_zero()
         {

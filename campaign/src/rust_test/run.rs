@@ -53,8 +53,8 @@ pub(super) fn run(test: Invocation) -> Result<(Ending, String), Failure> {
     if test.is_simulated && !arguments.without_virtual_std && !virtual_std::is_installed() {
         return Err(real_clocks_error().into());
     }
-    let mut properties = Properties::default();
-    properties.has_unstated_clocks = arguments.plan.clocks.is_none();
+    let has_unstated_clocks = arguments.plan.clocks.is_none();
+    let properties = Properties { has_unstated_clocks, ..Properties::default() };
     let of_store = commands.clone();
     let store = (test.new_store)(TestSettings {
         command: Some(Arc::new(move |plan| of_store.of_seed(plan.seed))),

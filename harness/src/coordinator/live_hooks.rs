@@ -47,7 +47,7 @@ impl Run {
         }
         run.ending = cluster.ending();
         run.internal = cluster.internal_nodes();
-        let (names, spared) = (system.node_names(), system.spared_nodes());
+        let (names, spared) = (system.properties().node_names, system.properties().spared_nodes);
         run.names = match cluster.node_names() {
             own if names.is_empty() && !own.is_empty() => NodeNames::new(own),
             _ => NodeNames::with_legend(names, &spared & &run.internal),

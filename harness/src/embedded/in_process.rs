@@ -5,7 +5,6 @@ use std::fmt;
 use std::marker::PhantomData;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
-use std::time::Duration;
 
 use rashomon_checker::verdict::Guarantees;
 use rashomon_nemesis::{FaultKind, FaultKinds};
@@ -22,8 +21,8 @@ use crate::plan::profile::Profile;
 use crate::run::live::{RunError, SharedRecorder};
 use crate::run::runner::{Finished, Runner, RunnerError};
 use crate::run::virtual_time::{Pace, VirtualRun, VirtualTime};
-use crate::system::properties::{ClaimSource, Hosting, Properties};
-use crate::system::{BoxFuture, Cluster, DEFAULT_ELECTION_TIME, System, SystemError, Unsuitable};
+use crate::system::properties::{ClaimSource, DEFAULT_ELECTION_TIME, Hosting, Properties};
+use crate::system::{BoxFuture, Cluster, System, SystemError, Unsuitable};
 
 /// Returns the command that repeats the run of a plan.
 type Command = Arc<dyn Fn(&Plan) -> String + Send + Sync>;
@@ -113,10 +112,6 @@ impl<E: Embedded> System for InProcess<E> {
         (2..=9, 3)
     }
 
-    fn hosting(&self) -> Hosting {
-        Hosting::Embedded
-    }
-
     fn profile(&self, _nodes: u16) -> Result<Profile, Unsuitable> {
         admin::check_actions::<E>()?;
         let changes_members = E::ADMIN_ACTIONS.contains(&admin::ADD);
@@ -137,30 +132,21 @@ impl<E: Embedded> System for InProcess<E> {
         })
     }
 
-    fn admin_actions(&self) -> Vec<String> {
-        admin::own_actions::<E>()
-    }
-
-    fn rejects_repeated_orders(&self) -> bool {
-        true
-    }
-
     fn properties(&self) -> Properties {
-        let mut properties =
-            self.settings.properties.clone().surviving_minority(E::SURVIVES_MINORITY);
-        properties.needs_minority = E::NEEDS_MINORITY && !E::SURVIVES_MINORITY;
-        properties.recovery_timeout = E::RECOVERY_TIMEOUT;
-        properties.claims = ClaimSource::RustTest;
-        properties.has_partial_pauses = !self.has_virtual_time();
-        properties
-    }
-
-    fn election_time(&self) -> Duration {
-        E::ELECTION_TIME.unwrap_or(DEFAULT_ELECTION_TIME)
-    }
-
-    fn declares_election_time(&self) -> bool {
-        E::ELECTION_TIME.is_some()
+        Properties {
+            hosting: Hosting::Embedded,
+            has_virtual_time: self.settings.has_virtual_time,
+            admin_actions: admin::own_actions::<E>(),
+            rejects_repeated_orders: true,
+            election_time: E::ELECTION_TIME.unwrap_or(DEFAULT_ELECTION_TIME),
+            declares_election_time: E::ELECTION_TIME.is_some(),
+            survives_minority_of: if E::SURVIVES_MINORITY { Properties::ANY_SIZE } else { 0 },
+            needs_minority: E::NEEDS_MINORITY && !E::SURVIVES_MINORITY,
+            recovery_timeout: E::RECOVERY_TIMEOUT,
+            claims: ClaimSource::RustTest,
+            has_partial_pauses: !self.settings.has_virtual_time,
+            ..self.settings.properties.clone()
+        }
     }
 
     fn repeat_command(&self, plan: &Plan) -> Option<String> {
@@ -168,7 +154,7 @@ impl<E: Embedded> System for InProcess<E> {
     }
 
     fn annotate(&self, judged: &mut Judged) {
-        if self.has_virtual_time() {
+        if self.settings.has_virtual_time {
             judged.results.notes.push(Note::measurement("all times are virtual"));
         }
         if let Some(warning) =
@@ -176,10 +162,6 @@ impl<E: Embedded> System for InProcess<E> {
         {
             judged.results.notes.push(Note::setup("livelock", warning));
         }
-    }
-
-    fn has_virtual_time(&self) -> bool {
-        self.settings.has_virtual_time
     }
 
     fn start<'a>(

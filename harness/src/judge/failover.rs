@@ -69,7 +69,7 @@ pub(crate) fn missed_failover(
     let is_missed =
         |failover: &&Failover| failover.is_partition || plan.faults.explicit_schedule().is_none();
     let missed = failovers.iter().filter(took_leader).filter(is_missed);
-    let limit: Duration = 3 * plan.time_limit().max(system.election_time());
+    let limit: Duration = 3 * plan.time_limit().max(system.properties().election_time);
     let longer_run =
         format!("--time-limit {}s", limit.max(Request::default().time_limit).as_secs());
     let warning = |remedy: &str, why: &str| {
@@ -90,7 +90,7 @@ pub(crate) fn missed_failover(
             "a longer --nemesis-interval"
         } else if longest.length() < nanoseconds(longest_failover(system)) {
             &longer_run
-        } else if system.hosting() == Hosting::Embedded {
+        } else if system.properties().hosting == Hosting::Embedded {
             "a higher `ELECTION_TIME`"
         } else {
             "a higher `election_time_ms`"
@@ -107,7 +107,7 @@ pub(crate) fn missed_failover(
         None
     } else if has_leader {
         warning(&longer_run, "no fault took out the leader and left a majority")
-    } else if !system.may_hide_leader() {
+    } else if !system.properties().may_hide_leader {
         None
     } else if !has_writes || !plan.guarantees.linearizable {
         // Such a store may acknowledge writes without a leader.

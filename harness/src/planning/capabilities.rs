@@ -70,12 +70,12 @@ impl Capabilities {
     /// Fails if the system cannot run on that many nodes.
     pub fn of(system: &dyn System, nodes: Option<u16>) -> Result<Self, Unsuitable> {
         let (nodes, profile) = request::profile(system, nodes)?;
-        let spared = system.spared_nodes();
+        let spared = system.properties().spared_nodes;
         let exposed = Vec::from_iter(Node::first(nodes).filter(|node| !spared.contains(node)));
         if exposed.is_empty() {
             return Err(Unsuitable(format!("{} spares every node", as_given(&system.name()))));
         }
-        let unreplicated = system.unreplicated_nodes();
+        let unreplicated = system.properties().unreplicated_nodes;
         let replicas =
             exposed.iter().copied().filter(|node| !unreplicated.contains(node)).collect();
         let mut missing_operations = system.missing_operations();
@@ -86,9 +86,9 @@ impl Capabilities {
             exposed,
             replicas,
             name: as_given(&system.name()).to_owned(),
-            hosting: system.hosting(),
-            admin_actions: system.admin_actions(),
-            custom_faults: system.custom_faults(),
+            hosting: system.properties().hosting,
+            admin_actions: system.properties().admin_actions,
+            custom_faults: system.properties().custom_faults,
             missing_operations,
             ..Capabilities::of_profile(profile, nodes)
         })

@@ -163,8 +163,8 @@ impl Request {
         let workload =
             profile.workload(self.workload.or_else(|| default_workload(system, &profile)))?;
         let timeout = self.operation_timeout.unwrap_or_else(|| match workload.commands() {
-            Some(_) => commands::DEFAULT_TIMEOUT.max(system.operation_timeout()),
-            None => system.operation_timeout(),
+            Some(_) => commands::DEFAULT_TIMEOUT.max(system.properties().operation_timeout),
+            None => system.properties().operation_timeout,
         });
         let plan = Plan {
             operation_timeout_ms: checked_timeout_ms(timeout)?,
@@ -190,7 +190,7 @@ impl Request {
 
     /// Returns the default number of clients or commands for the requested workload of `system`.
     pub fn default_concurrency(&self, system: &dyn System) -> u16 {
-        let workload = self.workload.or(system.own_workloads().first().copied());
+        let workload = self.workload.or(system.properties().own_workloads.first().copied());
         let commands = workload.and_then(WorkloadName::commands);
         commands.map_or(Request::default().concurrency, Commands::default_concurrency)
     }
@@ -295,7 +295,7 @@ pub fn profile(system: &dyn System, nodes: Option<u16>) -> Result<(u16, Profile)
     }
     let mut profile =
         system.profile(nodes).map_err(|error| Unsuitable(format!("--nodes: {error}")))?;
-    if system.hosting() == Hosting::Sandbox && lacks_link_tools() {
+    if system.properties().hosting == Hosting::Sandbox && lacks_link_tools() {
         profile.faults.0.remove(&FaultKind::Link);
     }
     Ok((nodes, profile))
@@ -307,7 +307,12 @@ pub fn default_workload(system: &dyn System, profile: &Profile) -> Option<Worklo
     let is_possible = |workload: &WorkloadName| {
         profile.check_workload(*workload).is_ok() && system.permits(*workload).is_ok()
     };
-    system.own_workloads().first().copied().or_else(|| WorkloadName::all().find(is_possible))
+    system
+        .properties()
+        .own_workloads
+        .first()
+        .copied()
+        .or_else(|| WorkloadName::all().find(is_possible))
 }
 
 /// Looks up the workload named `text` among the system's custom workloads and the built-in ones.
@@ -315,7 +320,7 @@ pub fn default_workload(system: &dyn System, profile: &Profile) -> Option<Worklo
 /// # Errors
 /// Fails if there is no such workload.
 pub fn workload(system: &dyn System, text: &str) -> Result<WorkloadName, Unsuitable> {
-    let named = || WorkloadName::among(&system.own_workloads(), text);
+    let named = || WorkloadName::among(&system.properties().own_workloads, text);
     Commands::parse_workload(text).map_or_else(named, Ok).map_err(|it| Unsuitable(it.to_string()))
 }
 
@@ -374,7 +379,7 @@ impl Plan {
         let Some(custom) = self.workload.custom().filter(|_| !is_complete) else {
             return Ok(plan);
         };
-        let found = system.own_workloads().into_iter().find(|it| it.name == custom.name);
+        let found = system.properties().own_workloads.into_iter().find(|it| it.name == custom.name);
         let missing = || Unsuitable(format!("{} defines no workload {}", self.store, custom.name));
         let workload = found.ok_or_else(missing)?.with_model(&custom.model);
         Ok(Plan { workload: workload.with_outages(&custom.outages), ..plan })
@@ -382,7 +387,7 @@ impl Plan {
 
     fn check_workload_options(&self, system: &dyn System) -> Result<(), Unsuitable> {
         let Plan { workload, store, guarantees, .. } = &self.resolved(system)?;
-        if workload.value_size().is_some() && !system.pads_values() {
+        if workload.value_size().is_some() && !system.properties().pads_values {
             return Err(Unsuitable(format!(
                 "--workload {workload}: the clients of {store} cannot pad values; `value-size` \
                  works only with etcd, NATS and store files"
@@ -405,7 +410,7 @@ impl Plan {
                 "{flag} does not apply to commands, which choose their nodes"
             )));
         }
-        if system.hosting() == Hosting::Embedded {
+        if system.properties().hosting == Hosting::Embedded {
             let store = as_given(&self.store);
             return Err(Unsuitable(format!("commands cannot reach the nodes of {store}")));
         }

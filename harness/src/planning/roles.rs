@@ -36,7 +36,7 @@ pub fn names_roles(text: &str) -> bool {
 /// # Errors
 /// Fails if the system has no such role.
 pub fn expand_roles(text: &str, system: &dyn System) -> Result<String, Unsuitable> {
-    let (roles, mut text) = (system.roles(), text.to_owned());
+    let (roles, mut text) = (system.properties().roles, text.to_owned());
     while let Some(start) = find_role(&text) {
         let rest = &text[start + ROLE_PREFIX.len()..];
         let is_name = |it: char| it.is_ascii_alphanumeric() || "-_".contains(it);

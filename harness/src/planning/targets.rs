@@ -20,8 +20,8 @@ const LEADER_SELECTORS: [&str; 2] = ["leader", "followers"];
 
 /// Returns the names of the nodes that random faults can hit, or nothing if nodes have no names.
 fn fault_targets(system: &dyn System) -> Vec<String> {
-    let spared = system.spared_nodes();
-    let named = (1..).map(Node).zip(system.node_names());
+    let spared = system.properties().spared_nodes;
+    let named = (1..).map(Node).zip(system.properties().node_names);
     named.filter(|(node, _)| !spared.contains(node)).map(|(_, name)| name).collect()
 }
 
@@ -30,7 +30,7 @@ pub(super) fn schedule_for(
     schedule: &Schedule,
     system: &dyn System,
 ) -> Result<Schedule, Unsuitable> {
-    let names = system.node_names();
+    let names = system.properties().node_names;
     schedule.for_nodes(&names).map_err(|missing| {
         let known = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
         Unsuitable(format!(
@@ -68,7 +68,7 @@ impl PlanFile {
     /// Records the nodes of `system` from which random faults pick, and how they are connected.
     pub(crate) fn with_nodes_of(mut self, system: &dyn System) -> Self {
         self.fault_targets = fault_targets(system);
-        self.without_namespaces = system.needs_hosts() && lacks_namespaces();
+        self.without_namespaces = system.properties().needs_hosts() && lacks_namespaces();
         self
     }
 
@@ -78,7 +78,8 @@ impl PlanFile {
     /// # Errors
     /// Fails if a fault would hit another node than in the plan's own run.
     pub fn follow_nodes(&mut self, system: &dyn System) -> Result<Option<String>, Unsuitable> {
-        let (names, schedule) = (system.node_names(), self.plan.faults.explicit_schedule());
+        let (names, schedule) =
+            (system.properties().node_names, self.plan.faults.explicit_schedule());
         let is_named = schedule.is_some_and(|schedule| !schedule.node_names().is_empty());
         let is_numbered =
             schedule.is_some_and(|schedule| !is_named && !schedule.steps().is_empty());

@@ -38,7 +38,7 @@ impl Recovery {
         if let Some(advice) = &self.deadline_advice {
             let message = format!(
                 "the replicas have not converged, which is a bug only if they promise a deadline; \
-                 {advice}, or pass --recovery-timeout, with a longer time if the store is only slow: {missing}"
+                 {advice}, or pass --recovery-timeout, with more time than its slowest replication takes: {missing}"
             );
             return Some(Finding::new(FindingKind::Undecided, message).named(Finding::NO_DEADLINE));
         }

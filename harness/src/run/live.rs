@@ -162,7 +162,7 @@ impl RunControl {
     /// Returns whether a thread checks the history while it is recorded. It would interrupt virtual
     /// time at a different point in each repetition.
     pub(super) fn follows_history(&self, system: &dyn System) -> bool {
-        !system.has_virtual_time() || self.until_violation
+        !system.properties().has_virtual_time || self.until_violation
     }
 }
 
@@ -229,7 +229,7 @@ pub(crate) async fn run_and_record(
     let capabilities = || Capabilities::of(system, Some(plan.nodes)).map_err(SystemError::from);
     capabilities()?;
     let names = NodeNames::with_legend(
-        [system.node_names(), system.setup_names()].concat(),
+        [system.properties().node_names, system.properties().setup_names].concat(),
         BTreeSet::new(),
     );
     logs::link_names(directory, names.all()).map_err(|source| SystemError::Io {
@@ -241,7 +241,7 @@ pub(crate) async fn run_and_record(
     raise_open_file_limit(WANTED_OPEN_FILES);
     let start = Instant::now();
     // Measurements of the machine would make a run in virtual time differ from its repetition.
-    let is_real = !system.has_virtual_time();
+    let is_real = !system.properties().has_virtual_time;
     let delay_probe = is_real
         .then(DelayProbe::start)
         .transpose()
@@ -257,7 +257,7 @@ pub(crate) async fn run_and_record(
     // The smoke test has completed the capabilities.
     let capabilities = capabilities()?;
     let mut run = Run::on_cluster(plan, (system, &capabilities), &*cluster);
-    if system.rejects_repeated_orders() {
+    if system.properties().rejects_repeated_orders {
         run.expect_repeated_orders_to_fail();
     }
     if control.awaits_failovers {

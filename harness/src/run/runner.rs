@@ -237,7 +237,7 @@ impl<'a> Runner<'a> {
         for (name, warning) in [
             ("inputs", inputs_warning),
             ("skipped-files", commands.as_deref().and_then(skipped_files_warning)),
-            ("unused-setting", system.unused_setting()),
+            ("unused-setting", system.properties().unused_setting),
             ("error-responses", error_responses_message(&judged.history, &results.coverage)),
         ] {
             results.notes.extend(warning.map(|text| Note::setup(name, text)));
@@ -253,7 +253,7 @@ impl<'a> Runner<'a> {
         if let Some(timeout) = file.recovery_timeout() {
             results.reproduce += &format!(" --recovery-timeout {}s", timeout.as_secs_f64());
         }
-        if !system.is_selectable() {
+        if !system.properties().is_selectable {
             results.reproduce = system.repeat_command(plan).unwrap_or_else(own_program_command);
             results.in_own_program = true;
         }

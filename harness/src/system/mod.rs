@@ -37,7 +37,7 @@ use crate::results::judged::Judged;
 use crate::run_files::inputs::Inputs;
 use crate::system::membership::{Member, Reply, Task};
 use crate::system::missing_operation::MissingOperation;
-use crate::system::properties::{Hosting, PROGRESS_TIMEOUT};
+use crate::system::properties::PROGRESS_TIMEOUT;
 use crate::workload::Generator;
 use crate::workload::name::WorkloadName;
 use client_state::ClientProblem;
@@ -52,9 +52,6 @@ use variation::Variation;
 pub use crate::plan::profile::{Profile, Unsuitable};
 pub use crate::results::obstacle::{Obstacle, Unsettled};
 
-/// The election time of a system that states none.
-pub(crate) const DEFAULT_ELECTION_TIME: Duration = Duration::from_secs(3);
-
 /// A boxed future that can be sent between threads.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
@@ -66,12 +63,6 @@ pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 pub trait System: Send + Sync {
     /// Returns the system's name with its settings, as in `eventual:r=2,w=2`.
     fn name(&self) -> String;
-
-    /// Returns whether `rashomon test --store` selects this system by its [name](Self::name). If
-    /// not, only the program that defines the system can repeat its runs.
-    fn is_selectable(&self) -> bool {
-        false
-    }
 
     /// Returns the command that repeats the run of `plan`, if the system has its own.
     fn repeat_command(&self, _plan: &Plan) -> Option<String> {
@@ -87,7 +78,7 @@ pub trait System: Send + Sync {
     /// Fails if the system's settings do not allow that size.
     fn profile(&self, nodes: u16) -> Result<Profile, Unsuitable>;
 
-    /// Returns what else is known about the system.
+    /// Returns the constants that describe the system. This is called often, so it must do no I/O.
     fn properties(&self) -> Properties {
         Properties::default()
     }
@@ -98,17 +89,6 @@ pub trait System: Send + Sync {
     /// Fails if the bug is unknown. By default, a system has no planted bugs.
     fn check_bug(&self, bug: &str) -> Result<(), Unsuitable> {
         Err(Unsuitable(format!("cannot enable {bug:?}: no bugs can be planted in {}", self.name())))
-    }
-
-    /// Returns whether each node needs its own network namespace, in a network created for the run.
-    /// If so, the whole run takes place in a sandbox, which does not need root.
-    fn needs_hosts(&self) -> bool {
-        false
-    }
-
-    /// Returns where the nodes run and keep their data.
-    fn hosting(&self) -> Hosting {
-        if self.needs_hosts() { Hosting::Sandbox } else { Hosting::Processes }
     }
 
     /// Returns the operations in the [profile](Self::profile) that the store lacks, including those
@@ -130,20 +110,10 @@ pub trait System: Send + Sync {
         Vec::new()
     }
 
-    /// Returns whether each client is a separate process, which makes clients expensive.
-    fn has_client_processes(&self) -> bool {
-        false
-    }
-
     /// Returns the files and binaries that a run depends on, so that it can be
     /// [repeated](crate::run_files::inputs). By default, this is the system's [binary](Self::program).
     fn inputs(&self) -> Inputs {
         Inputs { programs: self.program().into_iter().flatten().collect(), ..Inputs::default() }
-    }
-
-    /// Whether nodes change their user, as the entry points of container images do.
-    fn needs_user_ids(&self) -> bool {
-        false
     }
 
     /// Returns what keeps the nodes from running without namespaces, if anything does, as a clause such
@@ -161,98 +131,12 @@ pub trait System: Send + Sync {
         Ok(())
     }
 
-    /// Returns the system's custom workloads. The first is its default.
-    fn own_workloads(&self) -> Vec<WorkloadName> {
-        Vec::new()
-    }
-
-    /// Returns whether the system may reject a membership or leadership request whose change has
-    /// already happened, such as adding a member. Recovery then sends no request that it can avoid,
-    /// and a failed request is not a violation.
-    fn rejects_repeated_orders(&self) -> bool {
-        false
-    }
-
-    /// Returns whether the clients support the workload option `value-size`, which pads values.
-    fn pads_values(&self) -> bool {
-        false
-    }
-
-    /// Returns the default client timeout for one operation.
-    fn operation_timeout(&self) -> Duration {
-        Duration::from_millis(Plan::OPERATION_TIMEOUT_MS)
-    }
-
-    /// Returns the system's node roles, each with the nodes that have it. A fault schedule can
-    /// refer to them as `role:NAME`.
-    fn roles(&self) -> Vec<(String, Vec<Node>)> {
-        Vec::new()
-    }
-
-    /// Returns the names of n1, n2 and so on, or nothing if they have no other names. Schedules
-    /// accept these names, and the history and reports show them. They must be distinct host names,
-    /// and none may be the number of another node.
-    fn node_names(&self) -> Vec<String> {
-        Vec::new()
-    }
-
-    /// Returns the names of the processes that run once before the workload. They are numbered after
-    /// the [named](Self::node_names) nodes.
-    fn setup_names(&self) -> Vec<String> {
-        Vec::new()
-    }
-
-    /// Returns the nodes that a fault targets only if a schedule names them. Selectors such as
-    /// `majority` do not count them. At least one node must not be spared.
-    fn spared_nodes(&self) -> BTreeSet<Node> {
-        BTreeSet::new()
-    }
-
-    /// Returns the nodes whose data the other nodes may lack, such as the services beside a store's
-    /// servers. Random faults do not damage their files.
-    fn unreplicated_nodes(&self) -> BTreeSet<Node> {
-        BTreeSet::new()
-    }
-
-    /// Returns a warning about a setting that has no effect, if there is one.
-    fn unused_setting(&self) -> Option<String> {
-        None
-    }
-
-    /// Returns sentences on how the user's description of the system was understood, such as which
-    /// services get faults. A command that starts many runs prints them once.
-    fn setup_notes(&self) -> Vec<String> {
-        Vec::new()
-    }
-
-    /// Returns the names of the system's [custom faults](Cluster::custom_fault).
-    fn custom_faults(&self) -> Vec<String> {
-        Vec::new()
-    }
-
-    /// Returns the names of the system's [admin actions](Cluster::admin), such as `compact`.
-    fn admin_actions(&self) -> Vec<String> {
-        Vec::new()
-    }
-
     /// Checks that `workload` may run, given that the [profile](Self::profile) supports it.
     ///
     /// # Errors
     /// Says why it could do harm, or why the system does not implement it.
     fn permits(&self, _workload: WorkloadName) -> Result<(), Unsuitable> {
         Ok(())
-    }
-
-    /// Returns whether the automatic bug search (`rashomon hunt`) should skip the workload or admin
-    /// action with this name, even though it is supported.
-    fn is_unsuited_to(&self, _name: &str) -> bool {
-        false
-    }
-
-    /// Returns whether an admin action takes seconds or reduces redundancy. `rashomon hunt` uses
-    /// such actions sparingly.
-    fn is_disruptive(&self, _action: &str) -> bool {
-        false
     }
 
     /// Returns variants of this system's name whose settings exercise other code paths, such as
@@ -269,45 +153,6 @@ pub trait System: Send + Sync {
         Vec::new()
     }
 
-    /// Returns the store's own declarations of which failures of test commands are outages.
-    fn declared_outages(&self) -> Vec<String> {
-        Vec::new()
-    }
-
-    /// Returns how long a leader must be unavailable before it is certain to be replaced.
-    fn election_time(&self) -> Duration {
-        DEFAULT_ELECTION_TIME
-    }
-
-    /// Returns whether the user has stated the [election time](Self::election_time). Otherwise a
-    /// fault waits longer than that for a failover.
-    fn declares_election_time(&self) -> bool {
-        false
-    }
-
-    /// Returns whether the system may have a leader although its [profile](Self::profile) has none,
-    /// because the user has not described it.
-    fn may_hide_leader(&self) -> bool {
-        false
-    }
-
-    /// Returns whether the system checksums its files, so that a bit flip on one node must not
-    /// violate a guarantee.
-    fn detects_corruption(&self) -> bool {
-        false
-    }
-
-    /// Returns whether the store claims to survive power loss. Tests that were written for other
-    /// faults meet it only then, or on request.
-    fn claims_durability(&self) -> bool {
-        true
-    }
-
-    /// Returns whether a node's data may have any path, as in a container's volumes and own files.
-    fn may_keep_data_anywhere(&self) -> bool {
-        false
-    }
-
     /// Returns whether a node that crashes while starting for the first time must be able to start
     /// again. This is not required if a separate tool, such as `initdb`, creates its files.
     fn resumes_first_start(&self) -> bool {
@@ -316,11 +161,6 @@ pub trait System: Send + Sync {
 
     /// Adds advice that is specific to this system to the results of a live run. Must not change the verdict.
     fn annotate(&self, _judged: &mut Judged) {}
-
-    /// Returns whether the nodes run in virtual time, on tokio's paused clock.
-    fn has_virtual_time(&self) -> bool {
-        false
-    }
 
     /// Starts the nodes and waits until they serve requests. Dropping the future stops any that
     /// have started.
@@ -497,14 +337,14 @@ pub trait Cluster: Send + Sync {
         Err(Unsuitable("crash points need each node to run on a separate host".into()))
     }
 
-    /// Performs one of [`System::admin_actions`] at `node`. Returns a description of the result or
+    /// Performs one of [`Properties::admin_actions`] at `node`. Returns a description of the result or
     /// the error.
     fn admin(&self, action: &str, _node: Node) -> BoxFuture<'static, Result<String, String>> {
         let error = format!("unknown admin action `{action}`");
         Box::pin(async { Err(error) })
     }
 
-    /// Injects one of [`System::custom_faults`] at `node`, or heals it if `is_active` is false. A
+    /// Injects one of [`Properties::custom_faults`] at `node`, or heals it if `is_active` is false. A
     /// cluster must heal any active custom faults when it stops.
     fn custom_fault(
         &self,

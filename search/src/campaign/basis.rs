@@ -67,7 +67,8 @@ impl Basis {
             let inputs = inputs_of(store, workloads);
             let is_complete;
             (basis.inputs, is_complete) = inputs.checksums();
-            basis.has_unseen_inputs = !is_complete || store.hosting() == Hosting::External;
+            basis.has_unseen_inputs =
+                !is_complete || store.properties().hosting == Hosting::External;
             if let Some(checksum) = version_checksum(&inputs) {
                 basis.inputs.insert(VERSION.into(), checksum);
                 basis.has_unseen_inputs = false;

@@ -163,7 +163,7 @@ impl SharedPlan {
     /// starve the store.
     pub fn live_plan_of(&self, system: &dyn System, candidate: &Candidate, seed: u64) -> Plan {
         let mut plan = self.plan_of(candidate, seed);
-        if system.has_client_processes() {
+        if system.properties().has_client_processes {
             plan.operations = plan.operations.map(|script| script.with_pool(self.concurrency));
         }
         plan

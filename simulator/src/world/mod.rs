@@ -9,7 +9,7 @@
 pub(crate) mod client;
 mod clock;
 mod core_failures;
-pub mod crashes;
+pub(crate) mod crashes;
 mod disk;
 mod event;
 pub(crate) mod event_log;

@@ -27,7 +27,7 @@ pub(super) fn enter_sandbox(jobs: &[Job], out: &Path) -> Option<Exit> {
     let (mut stores, mut has_disks) = (Vec::new(), false);
     for job in jobs {
         if let JobKind::Live(store, request) = &job.work
-            && store.needs_hosts()
+            && store.properties().needs_hosts()
         {
             stores.push(&**store);
             has_disks |= needs_disks(request);

@@ -103,7 +103,7 @@ pub(super) fn run(arguments: &HuntArguments) -> Exit {
     // appear twice.
     let out = arguments.out.as_deref().unwrap_or(Path::new("runs"));
     enter_sandbox(&[&*store.0], false, out).unwrap_or_else(|| {
-        store.0.setup_notes().iter().for_each(|note| print_stderr!("note: {note}"));
+        store.0.properties().setup_notes.iter().for_each(|note| print_stderr!("note: {note}"));
         limit.iter().for_each(|(_, note)| print_stderr!("note: {note}"));
         let jobs = limit.map(|(jobs, _)| jobs).or(arguments.jobs);
         run_hunt(&HuntArguments { jobs, ..arguments.clone() }, stores, space)

@@ -52,7 +52,7 @@ impl CommandOptions {
         store: &dyn System,
         named: &[String],
     ) -> Result<Vec<WorkloadName>, Unsuitable> {
-        let own = store.own_workloads();
+        let own = store.properties().own_workloads;
         let mut workloads = match (&self.commands, &*self.command) {
             (Some(directory), _) => {
                 let given =

@@ -45,7 +45,7 @@ impl RunOptions {
                 "{flag} needs a --workload, because `any` also varies what the store promises"
             ))?;
         }
-        store.0.setup_notes().iter().for_each(|note| print_stderr!("note: {note}"));
+        store.0.properties().setup_notes.iter().for_each(|note| print_stderr!("note: {note}"));
         let (nodes, profile) = store.nodes_and_profile(request.nodes)?;
         let (time, interval) = (request.time_limit, request.nemesis_interval);
         let (swarm, walk) = (faults == "swarm", faults == WALK);

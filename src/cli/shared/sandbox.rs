@@ -6,7 +6,6 @@
 //! outer process writes one byte per signal, because its direct children (`unshare` and a shell) do
 //! not forward signals.
 
-use rashomon_report::internal::document::look::Detail;
 use std::error::Error;
 use std::io::{Read, Write};
 use std::os::fd::OwnedFd;
@@ -21,6 +20,7 @@ use rashomon_nemesis::internal::inject::hosts::sandbox::{
     privileged_sandbox, sandbox, sandbox_with_user_ids,
 };
 use rashomon_nemesis::internal::os::tool::{Tool, can_mount_volumes};
+use rashomon_report::internal::document::look::Detail;
 use rustix::process::{Signal, getpid, kill_process};
 use tokio::process::Command;
 use tokio::signal::unix::{SignalKind, signal};
@@ -65,11 +65,12 @@ fn create(
 ) -> Result<(std::process::Command, Option<SandboxGuard>), Box<dyn Error>> {
     // Mounting disks requires real root, not root in a user namespace.
     let is_root = needs_disks && can_mount_volumes();
-    let with_namespaces = match (is_root, stores.iter().any(|store| store.needs_user_ids())) {
-        (true, _) => privileged_sandbox,
-        (false, true) => sandbox_with_user_ids,
-        (false, false) => sandbox,
-    };
+    let with_namespaces =
+        match (is_root, stores.iter().any(|store| store.properties().needs_user_ids)) {
+            (true, _) => privileged_sandbox,
+            (false, true) => sandbox_with_user_ids,
+            (false, false) => sandbox,
+        };
     let program = std::env::current_exe()?;
     let (reason, remedy) = if stores.iter().any(|store| store.properties().shares_localhost) {
         let remedy = "a store whose `port` differs between nodes runs without namespaces, and so do \

@@ -47,7 +47,7 @@ pub(crate) struct SelectedStore(pub(crate) Arc<dyn System>, pub(crate) String);
 #[cfg_attr(not(target_os = "linux"), expect(unused_variables))]
 pub(crate) fn enter_sandbox(stores: &[&dyn System], needs_disks: bool, out: &Path) -> Option<Exit> {
     #[cfg(target_os = "linux")]
-    if stores.iter().any(|store| store.needs_hosts()) {
+    if stores.iter().any(|store| store.properties().needs_hosts()) {
         heal::clean_up_earlier_runs(out);
         return super::sandbox::enter(stores, needs_disks);
     }

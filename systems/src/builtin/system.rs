@@ -64,19 +64,29 @@ const NODES_MAX: u16 = 15;
 #[derive(Clone, Copy, Debug)]
 pub struct Builtin(pub Store);
 
+impl Builtin {
+    fn election_time(&self) -> Duration {
+        let election = match self.0 {
+            Store::Raft(settings) => settings.election,
+            _ => None,
+        };
+        // Twice the longest timeout allows for one split vote.
+        2 * election
+            .map_or(raft::Options::default().election_max, |it| Duration::from_millis(it.max_ms))
+    }
+
+    fn setup_notes(&self) -> Vec<String> {
+        let Store::Raft(settings::Settings { election, .. }) = self.0 else { return Vec::new() };
+        let fixed = election.iter().filter(|range| range.min_ms == range.max_ms);
+        fixed
+            .map(|range| format!("with election={range}, split votes can repeat for ever"))
+            .collect()
+    }
+}
+
 impl System for Builtin {
     fn name(&self) -> String {
         self.0.to_string()
-    }
-
-    fn is_selectable(&self) -> bool {
-        true
-    }
-
-    fn properties(&self) -> Properties {
-        let mut properties = Properties::default();
-        properties.is_builtin = true;
-        properties
     }
 
     fn nodes(&self) -> (RangeInclusive<u16>, u16) {
@@ -87,32 +97,24 @@ impl System for Builtin {
         profile(self.0, nodes)
     }
 
-    fn check_bug(&self, bug: &str) -> Result<(), Unsuitable> {
-        self.0.check_bug(Some(bug)).map_err(|error| Unsuitable(error.to_string()))
+    fn properties(&self) -> Properties {
+        Properties {
+            is_selectable: true,
+            election_time: self.election_time(),
+            setup_notes: self.setup_notes(),
+            is_builtin: true,
+            ..Properties::default()
+        }
     }
 
-    fn setup_notes(&self) -> Vec<String> {
-        let Store::Raft(settings::Settings { election, .. }) = self.0 else { return Vec::new() };
-        let fixed = election.iter().filter(|range| range.min_ms == range.max_ms);
-        fixed
-            .map(|range| format!("with election={range}, split votes can repeat for ever"))
-            .collect()
+    fn check_bug(&self, bug: &str) -> Result<(), Unsuitable> {
+        self.0.check_bug(Some(bug)).map_err(|error| Unsuitable(error.to_string()))
     }
 
     fn variations(&self) -> Vec<Variation> {
         let is_open = matches!(self.0, Store::Raft(settings) if settings.election.is_none());
         let timeouts = Variation::choice("election", ["60ms..80ms", "60ms..160ms", "150ms..250ms"]);
         Vec::from_iter(is_open.then(|| timeouts.speeding_up()))
-    }
-
-    fn election_time(&self) -> Duration {
-        let election = match self.0 {
-            Store::Raft(settings) => settings.election,
-            _ => None,
-        };
-        // Twice the longest timeout allows for one split vote.
-        2 * election
-            .map_or(raft::Options::default().election_max, |it| Duration::from_millis(it.max_ms))
     }
 
     fn start<'a>(

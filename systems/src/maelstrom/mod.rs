@@ -47,7 +47,7 @@ use rashomon_harness::internal::results::obstacle::Obstacle;
 use rashomon_harness::internal::results::remarks::Remarks;
 use rashomon_harness::internal::run_files::inputs::Inputs;
 use rashomon_harness::internal::system::cluster_state::Ending;
-use rashomon_harness::internal::system::properties::Hosting;
+use rashomon_harness::internal::system::properties::{Hosting, Properties};
 use rashomon_harness::internal::workload::Generator;
 use rashomon_harness::internal::workload::key_pool::KeyOptions;
 use rashomon_harness::internal::workload::maelstrom::generator as maelstrom_generator;
@@ -144,17 +144,9 @@ impl System for Maelstrom {
         format!("{}{}{}{faults}", self.setup, names.unwrap_or_default(), self.options)
     }
 
-    fn is_selectable(&self) -> bool {
-        true
-    }
-
     fn nodes(&self) -> (RangeInclusive<u16>, u16) {
         let named = self.names.as_ref().and_then(|names| u16::try_from(names.ids().len()).ok());
         named.map_or((1..=NODES_MAX, 5), |count| (count..=count, count))
-    }
-
-    fn hosting(&self) -> Hosting {
-        Hosting::Embedded
     }
 
     fn profile(&self, nodes: u16) -> Result<Profile, Unsuitable> {
@@ -180,6 +172,10 @@ impl System for Maelstrom {
             survives_disk_loss: false,
             trusts_clocks: false,
         })
+    }
+
+    fn properties(&self) -> Properties {
+        Properties { is_selectable: true, hosting: Hosting::Embedded, ..Properties::default() }
     }
 
     fn inputs(&self) -> Inputs {

@@ -198,15 +198,38 @@ impl StoreFileDefinition {
             unimplemented: Mutex::default(),
         })
     }
+
+    fn needs_user_ids(&self) -> bool {
+        let mut with_image = self.file.topology.descriptions().filter(|node| node.image.is_some());
+        with_image.any(|node| node.start.is_none() || node.container.user.is_some())
+    }
+
+    fn roles(&self) -> Vec<(String, Vec<Node>)> {
+        let groups = self.file.topology.groups().into_iter();
+        groups.map(|(first, nodes)| (first.group.clone(), nodes)).collect()
+    }
+
+    fn setup_names(&self) -> Vec<String> {
+        let setup = self.file.topology.containers().filter(|(_, container)| container.is_setup);
+        setup.map(|(node, _)| self.file.topology.name_of(node)).collect()
+    }
+
+    fn setup_notes(&self) -> Vec<String> {
+        let mut notes = Vec::new();
+        if let Some(project) = &self.file.project {
+            notes.push(project.roles.clone());
+            notes.extend(project.notes.clone());
+        }
+        if !self.file.starts_nodes() && self.file.has_operations() {
+            notes.push(format!("the keys of these runs start with {}", OwnKeys::common_prefix()));
+        }
+        notes
+    }
 }
 
 impl System for StoreFileDefinition {
     fn name(&self) -> String {
         self.name.clone()
-    }
-
-    fn is_selectable(&self) -> bool {
-        true
     }
 
     fn nodes(&self) -> (RangeInclusive<u16>, u16) {
@@ -249,17 +272,52 @@ impl System for StoreFileDefinition {
     }
 
     fn properties(&self) -> Properties {
-        let mut properties =
-            Properties::default().surviving_minority(self.file.survives_minority == Some(true));
-        properties.needs_minority = self.file.survives_minority == Some(false);
-        properties.recovery_timeout =
-            self.file.recovery_timeout_ms.map(|time| Duration::from_millis(time.get().into()));
-        properties.claims = ClaimSource::StoreFile;
-        properties.keeps_size = !self.file.follows_size();
-        properties.assumes_contact = self.file.assume_contact;
-        properties.has_unstated_clocks = !self.file.states_clocks;
-        properties.shares_localhost = self.file.port.of_each().is_some();
-        properties
+        Properties {
+            is_selectable: true,
+            hosting: if self.file.starts_nodes() { Hosting::Sandbox } else { Hosting::External },
+            needs_user_ids: self.needs_user_ids(),
+            has_client_processes: self.file.client.is_some(),
+            may_keep_data_anywhere: true,
+            roles: self.roles(),
+            node_names: self.file.topology.names(),
+            setup_names: self.setup_names(),
+            spared_nodes: self.file.topology.select(|node| !node.takes_faults),
+            unreplicated_nodes: self.file.topology.select(|node| !node.container.is_server),
+            own_workloads: self.workloads.clone(),
+            pads_values: self.file.sql.is_none() || self.file.client.is_some(),
+            operation_timeout: Duration::from_millis(
+                self.file.operation_timeout_ms.unwrap_or(Plan::OPERATION_TIMEOUT_MS),
+            ),
+            declared_outages: self.file.unavailable.clone(),
+            custom_faults: self.file.custom_faults.keys().cloned().collect(),
+            admin_actions: self.file.admin.keys().cloned().collect(),
+            unsuited_to_hunts: if self.file.deletes_by_writing_null() { &["delete"] } else { &[] },
+            rejects_repeated_orders: true,
+            election_time: Duration::from_millis(
+                self.file.election_time_ms.unwrap_or(3_000).into(),
+            ),
+            declares_election_time: self.file.election_time_ms.is_some(),
+            may_hide_leader: true,
+            claims_durability: self.file.command_setup.claims_durability,
+            unused_setting: self.unused_setting.clone(),
+            setup_notes: self.setup_notes(),
+            survives_minority_of: if self.file.survives_minority == Some(true) {
+                Properties::ANY_SIZE
+            } else {
+                0
+            },
+            needs_minority: self.file.survives_minority == Some(false),
+            recovery_timeout: self
+                .file
+                .recovery_timeout_ms
+                .map(|time| Duration::from_millis(time.get().into())),
+            claims: ClaimSource::StoreFile,
+            keeps_size: !self.file.follows_size(),
+            assumes_contact: self.file.assume_contact,
+            has_unstated_clocks: !self.file.states_clocks,
+            shares_localhost: self.file.port.of_each().is_some(),
+            ..Properties::default()
+        }
     }
 
     fn missing_programs(&self) -> Vec<Tool> {
@@ -300,136 +358,27 @@ impl System for StoreFileDefinition {
         Ok(())
     }
 
-    fn needs_user_ids(&self) -> bool {
-        let mut with_image = self.file.topology.descriptions().filter(|node| node.image.is_some());
-        with_image.any(|node| node.start.is_none() || node.container.user.is_some())
-    }
-
     #[cfg(target_os = "linux")]
     fn why_needs_namespaces(&self) -> Option<String> {
         nodes::namespaces::why_needed(&self.file, split_path_and_settings(&self.name).0.as_ref())
-    }
-
-    fn own_workloads(&self) -> Vec<WorkloadName> {
-        self.workloads.clone()
-    }
-
-    fn claims_durability(&self) -> bool {
-        self.file.command_setup.claims_durability
     }
 
     fn resumes_first_start(&self) -> bool {
         nodes::first_start::is_like_a_restart(&self.file, &self.directory)
     }
 
-    fn may_keep_data_anywhere(&self) -> bool {
-        true
-    }
-
-    fn rejects_repeated_orders(&self) -> bool {
-        true
-    }
-
-    fn pads_values(&self) -> bool {
-        self.file.sql.is_none() || self.file.client.is_some()
-    }
-
-    fn operation_timeout(&self) -> Duration {
-        Duration::from_millis(self.file.operation_timeout_ms.unwrap_or(Plan::OPERATION_TIMEOUT_MS))
-    }
-
-    fn roles(&self) -> Vec<(String, Vec<Node>)> {
-        let groups = self.file.topology.groups().into_iter();
-        groups.map(|(first, nodes)| (first.group.clone(), nodes)).collect()
-    }
-
-    fn node_names(&self) -> Vec<String> {
-        self.file.topology.names()
-    }
-
-    fn setup_names(&self) -> Vec<String> {
-        let setup = self.file.topology.containers().filter(|(_, container)| container.is_setup);
-        setup.map(|(node, _)| self.file.topology.name_of(node)).collect()
-    }
-
-    fn spared_nodes(&self) -> BTreeSet<Node> {
-        self.file.topology.select(|node| !node.takes_faults)
-    }
-
-    fn unreplicated_nodes(&self) -> BTreeSet<Node> {
-        self.file.topology.select(|node| !node.container.is_server)
-    }
-
-    fn unused_setting(&self) -> Option<String> {
-        self.unused_setting.clone()
-    }
-
-    fn setup_notes(&self) -> Vec<String> {
-        let mut notes = Vec::new();
-        if let Some(project) = &self.file.project {
-            notes.push(project.roles.clone());
-            notes.extend(project.notes.clone());
-        }
-        if !self.file.starts_nodes() && self.file.has_operations() {
-            notes.push(format!("the keys of these runs start with {}", OwnKeys::common_prefix()));
-        }
-        notes
-    }
-
-    fn custom_faults(&self) -> Vec<String> {
-        self.file.custom_faults.keys().cloned().collect()
-    }
-
-    fn admin_actions(&self) -> Vec<String> {
-        self.file.admin.keys().cloned().collect()
-    }
-
     fn permits(&self, workload: WorkloadName) -> Result<(), Unsuitable> {
         self.file.why_endangers_data(workload).map_or(Ok(()), |why| Err(Unsuitable(why)))
-    }
-
-    /// Excludes the `delete` workload if the file has no `[delete]` request. A deletion is then
-    /// sent as a write of `null`, which many stores reject.
-    fn is_unsuited_to(&self, workload: &str) -> bool {
-        workload == "delete" && self.file.deletes_by_writing_null()
     }
 
     fn variations(&self) -> Vec<Variation> {
         self.file.variations.clone()
     }
 
-    fn declared_outages(&self) -> Vec<String> {
-        self.file.unavailable.clone()
-    }
-
-    fn election_time(&self) -> Duration {
-        Duration::from_millis(self.file.election_time_ms.unwrap_or(3_000).into())
-    }
-
-    fn declares_election_time(&self) -> bool {
-        self.file.election_time_ms.is_some()
-    }
-
-    fn may_hide_leader(&self) -> bool {
-        true
-    }
-
-    fn needs_hosts(&self) -> bool {
-        self.file.starts_nodes()
-    }
-
-    fn hosting(&self) -> Hosting {
-        if self.file.starts_nodes() { Hosting::Sandbox } else { Hosting::External }
-    }
-
     fn missing_operations(&self) -> Vec<MissingOperation> {
         let found = self.found_missing.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let required = self.unimplemented.lock().unwrap_or_else(PoisonError::into_inner).clone();
         self.undeclared_operation().or(found).into_iter().chain(required).collect()
-    }
-
-    fn has_client_processes(&self) -> bool {
-        self.file.client.is_some()
     }
 
     fn inputs(&self) -> Inputs {
@@ -504,7 +453,7 @@ impl System for StoreFileDefinition {
                 .generator(plan)
                 .map(|it| smoke_test::custom::sample_operations(plan, it))
                 .transpose()?;
-            let cluster = if self.needs_hosts() {
+            let cluster = if self.file.starts_nodes() {
                 let started = start_nodes(store.clone(), plan, directory).await;
                 started.map_err(|error| self.mention_large_entries(error))?
             } else {
@@ -521,7 +470,8 @@ impl System for StoreFileDefinition {
             }
             let mut client = cluster.client(0, 0)?;
             // A newly started cluster may need time to elect a leader.
-            let startup_allowance = Duration::from_secs(if self.needs_hosts() { 15 } else { 3 });
+            let startup_allowance =
+                Duration::from_secs(if self.file.starts_nodes() { 15 } else { 3 });
             let deadline = Instant::now()
                 + startup_allowance
                 + 2 * Duration::from_millis(plan.operation_timeout_ms);

@@ -28,10 +28,10 @@ const FUTILE_WAIT_RATIO: u64 = 4;
 
 /// Returns how long `system` may take to fail over, in a run that is long enough.
 pub(crate) fn longest_failover(system: &dyn System) -> Duration {
-    match system.declares_election_time() {
+    match system.properties().declares_election_time {
         // A vote may be split.
-        true => 2 * system.election_time(),
-        false => system.election_time().max(LONGEST_GUESS),
+        true => 2 * system.properties().election_time,
+        false => system.properties().election_time.max(LONGEST_GUESS),
     }
 }
 
@@ -71,7 +71,8 @@ impl Pacing {
         let first_cycle = plan.faults.steps().take(2 * plan.faults.kinds().0.len());
         let (_, last_step) = first_cycle.last()?;
         let limit = plan.time_limit();
-        let election = Some(system.election_time()).filter(|time| *time <= limit * 3 / 4);
+        let election =
+            Some(system.properties().election_time).filter(|time| *time <= limit * 3 / 4);
         let timeout = longest_failover(system).min(limit / 2).max(election.unwrap_or_default());
         Some(Pacing {
             time_limit: nanoseconds(limit),

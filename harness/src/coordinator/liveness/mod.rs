@@ -117,23 +117,28 @@ impl Run {
         recovery_timeout: Option<Duration>,
         default_timeout: Duration,
     ) {
-        let elections =
-            if system.declares_election_time() { DECLARED_ELECTIONS } else { DEFAULT_ELECTIONS };
+        let elections = if system.properties().declares_election_time {
+            DECLARED_ELECTIONS
+        } else {
+            DEFAULT_ELECTIONS
+        };
         // A process may also have to start, reconnect and catch up.
-        let least = match system.has_virtual_time() {
+        let least = match system.properties().has_virtual_time {
             true => VIRTUAL_DEADLINE_MIN,
             false => default_timeout.max(longest_failover(system)),
         };
         let allowed = recovery_timeout.unwrap_or(least);
         self.faults.failovers.has_partial_pauses = system.properties().has_partial_pauses;
-        self.faults.failovers.election_time = nanoseconds(system.election_time());
+        self.faults.failovers.election_time = nanoseconds(system.properties().election_time);
         self.liveness = Some(Box::new(Liveness {
-            allowed: nanoseconds(system.election_time().saturating_mul(elections).max(allowed)),
-            election_time: nanoseconds(system.election_time()),
+            allowed: nanoseconds(
+                system.properties().election_time.saturating_mul(elections).max(allowed),
+            ),
+            election_time: nanoseconds(system.properties().election_time),
             longest_failover: nanoseconds(longest_failover(system)),
             recovery_timeout,
             has_random_faults: matches!(plan.faults, FaultPlan::Drawn { .. }),
-            is_limited_to_schedule: system.hosting() == Hosting::External
+            is_limited_to_schedule: system.properties().hosting == Hosting::External
                 && matches!(plan.faults, FaultPlan::Given(_)),
             last_success: 0,
             homes: Vec::new(),

@@ -19,6 +19,7 @@ use crate::operation::{Answer, Operation, Outcome};
 use crate::plan::Plan;
 use crate::plan::profile::Profile;
 use crate::run::live::{RunControl, run_and_record};
+use crate::system::properties::{Hosting, Properties};
 use crate::system::*;
 use crate::system::{Applied, Leader, Unsettled};
 
@@ -60,12 +61,12 @@ impl System for MockCluster {
         Ok(profile())
     }
 
-    fn needs_hosts(&self) -> bool {
-        !self.lacks_hosts
-    }
-
-    fn admin_actions(&self) -> Vec<String> {
-        ["compact", "broken", "endless"].map(str::to_owned).into()
+    fn properties(&self) -> Properties {
+        Properties {
+            admin_actions: ["compact", "broken", "endless"].map(str::to_owned).into(),
+            hosting: if !self.lacks_hosts { Hosting::Sandbox } else { Hosting::Processes },
+            ..Properties::default()
+        }
     }
 
     fn start<'a>(

@@ -19,6 +19,7 @@ use crate::operation::Operation;
 use crate::operation::entry::nanoseconds;
 use crate::plan::Plan;
 use crate::plan::profile::Profile;
+use crate::system::properties::Properties;
 use crate::system::{BoxFuture, Cluster, Leader, System, SystemError, Unsuitable};
 
 /// The description of a store, with the election time that its user has declared.
@@ -38,16 +39,13 @@ impl System for Store {
         Ok(profile())
     }
 
-    fn election_time(&self) -> Duration {
-        self.0.unwrap_or(Duration::from_secs(3))
-    }
-
-    fn declares_election_time(&self) -> bool {
-        self.0.is_some()
-    }
-
-    fn may_hide_leader(&self) -> bool {
-        true
+    fn properties(&self) -> Properties {
+        Properties {
+            election_time: self.0.unwrap_or(Duration::from_secs(3)),
+            declares_election_time: self.0.is_some(),
+            may_hide_leader: true,
+            ..Properties::default()
+        }
     }
 
     fn start<'a>(

@@ -152,11 +152,12 @@ impl<'a> CommandPool<'a> {
 
     /// Applies the outages that the plan and the `system` declare.
     pub(crate) fn declare_outages(&mut self, system: &dyn System) -> Result<(), String> {
-        let declarations = [self.plan.workload.outages(), &system.declared_outages()].concat();
+        let declarations =
+            [self.plan.workload.outages(), &system.properties().declared_outages].concat();
         if !declarations.is_empty() && self.plan.workload.commands().is_some() {
             self.results.outages = Outages::parse(&declarations)?;
             self.results.window =
-                OutageWindow::new(system.election_time(), &self.environment.addresses);
+                OutageWindow::new(system.properties().election_time, &self.environment.addresses);
         }
         Ok(())
     }

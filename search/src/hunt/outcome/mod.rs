@@ -189,7 +189,7 @@ impl Outcome {
         let verbs = self.effective_steps(timeline).map(Step::verb);
         let blames: Kinds =
             verbs.filter(|it| [FLIP, TRUNCATE].contains(it)).map(str::to_owned).collect();
-        let must_be_correct = system.detects_corruption() && !blames.contains(TRUNCATE);
+        let must_be_correct = system.properties().detects_corruption && !blames.contains(TRUNCATE);
         let reason = "only after file corruption, which the store does not claim to survive";
         self.evidence(record).waive(record, |violation, _| {
             let is_wrong = violation.kind == FindingKind::Guarantee

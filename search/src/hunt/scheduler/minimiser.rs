@@ -310,9 +310,9 @@ pub fn shrink(
 ) -> Reproduction {
     let (cell, mut trial) = (record::Cell::of(plan), Trial::of(plan));
     if trial.timeline.names.is_empty() {
-        trial.timeline.names = system.node_names();
+        trial.timeline.names = system.properties().node_names;
     }
-    let spared = system.spared_nodes();
+    let spared = system.properties().spared_nodes;
     if !spared.is_empty() && plan.faults.explicit_schedule().is_none() {
         let exposed = Node::first(plan.nodes).filter(|node| !spared.contains(node)).collect();
         trial.timeline.steps.iter_mut().for_each(|it| it.step.fault.renumber(&exposed));
@@ -321,7 +321,7 @@ pub fn shrink(
         trial.timeline.follow(&results.coverage);
     }
     let (own, choices, hunt) = (trial.setup.clone(), Choices::default(), Mutex::<Hunt>::default());
-    let clock = if system.has_virtual_time() { Clock::of_work() } else { Clock::real() };
+    let clock = if system.properties().has_virtual_time { Clock::of_work() } else { Clock::real() };
     let runner = TrialRunner {
         executor,
         cell: &cell,

@@ -106,9 +106,10 @@ impl Space {
             targets.extend(sizes.into_iter().filter_map(config));
         }
         let is_supported = |it: &WorkloadName| {
-            targets.iter().any(|target| target.supports(*it)) && !systems[0].is_unsuited_to(it.name)
+            targets.iter().any(|target| target.supports(*it))
+                && !systems[0].properties().unsuited_to_hunts.contains(&it.name)
         };
-        let mut workloads = systems[0].own_workloads();
+        let mut workloads = systems[0].properties().own_workloads;
         let is_shadowed = |it: &WorkloadName| workloads.iter().any(|own| own.name == it.name);
         let built_in: Vec<_> =
             WorkloadName::all().filter(|it| is_supported(it) && !is_shadowed(it)).collect();
@@ -123,8 +124,8 @@ impl Space {
             profile(systems[0], nodes)?.1.workload(None)?;
             return Err(Unsuitable("the store supports no workload".into()));
         }
-        let has_drills = systems[0].needs_hosts()
-            || !systems[0].admin_actions().is_empty()
+        let has_drills = systems[0].properties().needs_hosts()
+            || !systems[0].properties().admin_actions.is_empty()
             || targets.iter().any(|target| target.can_trace);
         Space { targets, workloads, finder: None, command_timeout_ms: None, has_drills }
             .with_workloads(given)

@@ -135,7 +135,7 @@ impl StoreConfig {
         let can_trace = capabilities.can_trace() && steps.iter().any(|it| it.verb() == "kill");
         let anyone = || NodeSet::from(Pick::Leader);
         let mut omitted = omitted_faults(&capabilities);
-        if capabilities.can_trace() && !system.detects_corruption() {
+        if capabilities.can_trace() && !system.properties().detects_corruption {
             let omission =
                 Omission::new("the store does not claim to detect damaged files", SCHEDULE_IT);
             let is_damage = |step: &Step| matches!(step.step.fault, Fault::File(..));
@@ -151,17 +151,23 @@ impl StoreConfig {
         } else {
             omitted.extend(disk_error.kind().map(|kind| (kind, Omission::of_untraced_nodes())));
         }
-        let mut actions = system.admin_actions();
-        actions.retain(|it| !system.is_unsuited_to(it) || it == TRANSFER_LEADER);
+        let mut actions = system.properties().admin_actions;
+        actions.retain(|it| {
+            !system.properties().unsuited_to_hunts.contains(&it.as_str()) || it == TRANSFER_LEADER
+        });
         let is_disruptive = |it: &String| {
-            system.is_disruptive(it) || [TRANSFER_LEADER, UPGRADE].contains(&it.as_str())
+            system.properties().disruptive_actions.contains(&it.as_str())
+                || [TRANSFER_LEADER, UPGRADE].contains(&it.as_str())
         };
         // Disruptive actions concern replication, except that any node can be upgraded.
         actions.retain(|it| nodes > 1 || it == UPGRADE || !is_disruptive(it));
         let admin =
             actions.iter().map(|it| Directive::Admin { action: it.clone(), nodes: anyone() });
-        let custom =
-            system.custom_faults().into_iter().map(|it| Directive::inject(it, anyone(), None));
+        let custom = system
+            .properties()
+            .custom_faults
+            .into_iter()
+            .map(|it| Directive::inject(it, anyone(), None));
         steps.extend(admin.chain(custom).map(Step::then_directive));
         // A single node only has to restart.
         let longest_election = if nodes == 1 { 3_000 } else { u64::MAX };
@@ -178,13 +184,13 @@ impl StoreConfig {
             disruptive_actions: actions.into_iter().filter(is_disruptive).collect(),
             variations: system.variations(),
             resumes_first_start: system.resumes_first_start(),
-            election_time: millis(system.election_time()).clamp(100, longest_election),
-            operation_timeout: millis(system.operation_timeout()),
+            election_time: millis(system.properties().election_time).clamp(100, longest_election),
+            operation_timeout: millis(system.properties().operation_timeout),
             can_trace,
             needs_async_io: false,
-            has_client_processes: system.has_client_processes(),
-            pads_values: system.pads_values(),
-            claims_durability: system.claims_durability(),
+            has_client_processes: system.properties().has_client_processes,
+            pads_values: system.properties().pads_values,
+            claims_durability: system.properties().claims_durability,
             has_usual_size: true,
         })
     }

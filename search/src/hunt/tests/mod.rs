@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use rashomon_checker::verdict::Guarantees;
 use rashomon_harness::internal::judge::signature::Signature;
+use rashomon_harness::internal::system::properties::{Hosting, Properties};
 use rashomon_harness::internal::system::variation::Variation;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
@@ -48,6 +49,14 @@ pub(super) fn store_without_checksums() -> FakeStore {
     FakeStore { guarantees: "convergence".parse().unwrap(), ..store(true) }
 }
 
+impl FakeStore {
+    fn admin_actions(&self) -> Vec<String> {
+        let flush = self.settings.contains("mode=lazy").then_some("flush");
+        let all = ["compact", "defrag", "rescale", "upgrade"].into_iter().chain(flush);
+        all.filter(|_| self.has_hosts).map(str::to_owned).collect()
+    }
+}
+
 impl System for FakeStore {
     fn name(&self) -> String {
         format!("store{}", self.settings)
@@ -72,26 +81,24 @@ impl System for FakeStore {
         })
     }
 
-    fn needs_hosts(&self) -> bool {
-        self.has_hosts
-    }
-
-    fn spared_nodes(&self) -> BTreeSet<Node> {
-        BTreeSet::from_iter(self.settings.contains("spare").then_some(Node(2)))
-    }
-
-    fn unreplicated_nodes(&self) -> BTreeSet<Node> {
-        BTreeSet::from_iter(self.settings.contains("tiers").then_some(Node(1)))
-    }
-
-    fn admin_actions(&self) -> Vec<String> {
-        let flush = self.settings.contains("mode=lazy").then_some("flush");
-        let all = ["compact", "defrag", "rescale", "upgrade"].into_iter().chain(flush);
-        all.filter(|_| self.has_hosts).map(str::to_owned).collect()
-    }
-
-    fn custom_faults(&self) -> Vec<String> {
-        Vec::from_iter(self.has_hosts.then(|| "busy".to_owned()))
+    fn properties(&self) -> Properties {
+        Properties {
+            spared_nodes: BTreeSet::from_iter(self.settings.contains("spare").then_some(Node(2))),
+            hosting: if self.has_hosts { Hosting::Sandbox } else { Hosting::Processes },
+            unreplicated_nodes: BTreeSet::from_iter(
+                self.settings.contains("tiers").then_some(Node(1)),
+            ),
+            custom_faults: Vec::from_iter(self.has_hosts.then(|| "busy".to_owned())),
+            admin_actions: self.admin_actions(),
+            disruptive_actions: &["rescale"],
+            election_time: Duration::from_millis(if self.settings.contains("election=") {
+                200
+            } else {
+                3_000
+            }),
+            detects_corruption: self.guarantees.linearizable,
+            ..Properties::default()
+        }
     }
 
     fn variations(&self) -> Vec<Variation> {
@@ -102,20 +109,8 @@ impl System for FakeStore {
         ]
     }
 
-    fn election_time(&self) -> Duration {
-        Duration::from_millis(if self.settings.contains("election=") { 200 } else { 3_000 })
-    }
-
-    fn is_disruptive(&self, action: &str) -> bool {
-        action == "rescale"
-    }
-
     fn resumes_first_start(&self) -> bool {
         true
-    }
-
-    fn detects_corruption(&self) -> bool {
-        self.guarantees.linearizable
     }
 
     fn start<'a>(

@@ -39,7 +39,7 @@ use rashomon_harness::internal::client::{DatabaseApi, Endpoint, Endpoints, TIMEO
 use rashomon_harness::internal::judge::caveat::Caveat;
 use rashomon_harness::internal::run_files::inputs::Inputs;
 use rashomon_harness::internal::run_files::transcript;
-use rashomon_harness::internal::system::properties::Properties;
+use rashomon_harness::internal::system::properties::{Hosting, Properties};
 use rashomon_harness::internal::system::variation::Variation;
 use rashomon_harness::internal::workload::{LOCKS, LONG_WATCHES};
 use rashomon_harness::operation::Operation;
@@ -141,6 +141,24 @@ impl FromStr for Etcd {
     }
 }
 
+impl Etcd {
+    fn admin_actions(&self) -> Vec<String> {
+        let has_frequent_snapshots =
+            self.common.has_stress(Stress::Snapshots) || self.common.chosen.has("snapshot-count");
+        upgrade::admin_actions(&admin::actions(has_frequent_snapshots), &self.common)
+    }
+
+    /// Returns the time needed to replace a leader. A follower starts an election after one to two
+    /// election timeouts, and a third timeout allows for the vote.
+    fn election_time(&self) -> Duration {
+        let timeout = match self.common.chosen.number("heartbeat-interval") {
+            Some(heartbeat) => heartbeat * ELECTION_TICKS,
+            None => self.common.configured_number("election-timeout").unwrap_or(1_000).into(),
+        };
+        Duration::from_millis(timeout) * 3
+    }
+}
+
 impl System for Etcd {
     fn name(&self) -> String {
         let reads = self.serializable.then(|| "reads=serializable".to_owned());
@@ -149,14 +167,6 @@ impl System for Etcd {
             "etcd",
             reads.into_iter().chain(fencing).chain(self.common.settings()),
         )
-    }
-
-    fn is_selectable(&self) -> bool {
-        true
-    }
-
-    fn properties(&self) -> Properties {
-        Properties::default().surviving_minority(true)
     }
 
     fn nodes(&self) -> (RangeInclusive<u16>, u16) {
@@ -192,10 +202,17 @@ impl System for Etcd {
         })
     }
 
-    fn admin_actions(&self) -> Vec<String> {
-        let has_frequent_snapshots =
-            self.common.has_stress(Stress::Snapshots) || self.common.chosen.has("snapshot-count");
-        upgrade::admin_actions(&admin::actions(has_frequent_snapshots), &self.common)
+    fn properties(&self) -> Properties {
+        Properties {
+            is_selectable: true,
+            hosting: Hosting::Sandbox,
+            pads_values: true,
+            admin_actions: self.admin_actions(),
+            disruptive_actions: &["compact-log"],
+            election_time: self.election_time(),
+            survives_minority_of: Properties::ANY_SIZE,
+            ..Properties::default()
+        }
     }
 
     fn stress_variants(&self) -> Vec<String> {
@@ -206,29 +223,7 @@ impl System for Etcd {
         TUNING.variations(&self.common, self.program())
     }
 
-    /// Returns the time needed to replace a leader. A follower starts an election after one to two
-    /// election timeouts, and a third timeout allows for the vote.
-    fn election_time(&self) -> Duration {
-        let timeout = match self.common.chosen.number("heartbeat-interval") {
-            Some(heartbeat) => heartbeat * ELECTION_TICKS,
-            None => self.common.configured_number("election-timeout").unwrap_or(1_000).into(),
-        };
-        Duration::from_millis(timeout) * 3
-    }
-
-    fn is_disruptive(&self, action: &str) -> bool {
-        action == "compact-log"
-    }
-
     fn resumes_first_start(&self) -> bool {
-        true
-    }
-
-    fn pads_values(&self) -> bool {
-        true
-    }
-
-    fn needs_hosts(&self) -> bool {
         true
     }
 

@@ -29,6 +29,7 @@ use rashomon_harness::internal::client::{DatabaseApi, Endpoint, Endpoints, NodeS
 use rashomon_harness::internal::judge::caveat::Caveat;
 use rashomon_harness::internal::run_files::inputs::Inputs;
 use rashomon_harness::internal::run_files::transcript;
+use rashomon_harness::internal::system::properties::{Hosting, Properties};
 use rashomon_harness::internal::system::variation::Variation;
 use rashomon_harness::operation::Operation;
 use rashomon_harness::plan::Plan;
@@ -135,6 +136,17 @@ impl FromStr for Galera {
     }
 }
 
+impl Galera {
+    /// Returns the time needed to exclude an unreachable node, since Galera has no leader to elect.
+    /// Nodes evict a silent node after `evs.suspect_timeout`, and then agree on a new membership
+    /// view.
+    fn election_time(&self) -> Duration {
+        let configured = || self.common.configured_number(settings::SUSPECT_TIMEOUT).unwrap_or(5);
+        let chosen = self.common.chosen.number(settings::SUSPECT_TIMEOUT);
+        Duration::from_millis(chosen.unwrap_or_else(|| 1_000 * u64::from(configured())) + 3_000)
+    }
+}
+
 impl System for Galera {
     fn name(&self) -> String {
         let own = [
@@ -145,10 +157,6 @@ impl System for Galera {
             "galera",
             own.into_iter().flatten().chain(self.common.settings()),
         )
-    }
-
-    fn is_selectable(&self) -> bool {
-        true
     }
 
     fn nodes(&self) -> (RangeInclusive<u16>, u16) {
@@ -172,12 +180,15 @@ impl System for Galera {
         })
     }
 
-    fn admin_actions(&self) -> Vec<String> {
-        admin::actions()
-    }
-
-    fn pads_values(&self) -> bool {
-        true
+    fn properties(&self) -> Properties {
+        Properties {
+            is_selectable: true,
+            hosting: Hosting::Sandbox,
+            pads_values: true,
+            admin_actions: admin::actions(),
+            election_time: self.election_time(),
+            ..Properties::default()
+        }
     }
 
     fn variations(&self) -> Vec<Variation> {
@@ -186,19 +197,6 @@ impl System for Galera {
 
     fn stress_variants(&self) -> Vec<String> {
         SERVER_BINARY.variants(&self.name())
-    }
-
-    /// Returns the time needed to exclude an unreachable node, since Galera has no leader to elect.
-    /// Nodes evict a silent node after `evs.suspect_timeout`, and then agree on a new membership
-    /// view.
-    fn election_time(&self) -> Duration {
-        let configured = || self.common.configured_number(settings::SUSPECT_TIMEOUT).unwrap_or(5);
-        let chosen = self.common.chosen.number(settings::SUSPECT_TIMEOUT);
-        Duration::from_millis(chosen.unwrap_or_else(|| 1_000 * u64::from(configured())) + 3_000)
-    }
-
-    fn needs_hosts(&self) -> bool {
-        true
     }
 
     fn why_needs_namespaces(&self) -> Option<String> {

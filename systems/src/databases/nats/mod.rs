@@ -34,7 +34,7 @@ use rashomon_harness::internal::client::status::{NotServing, StatusResult};
 use rashomon_harness::internal::client::{DatabaseApi, Endpoint, Endpoints, NodeStatus};
 use rashomon_harness::internal::judge::caveat::{Caveat, Trigger};
 use rashomon_harness::internal::run_files::inputs::Inputs;
-use rashomon_harness::internal::system::properties::Properties;
+use rashomon_harness::internal::system::properties::{Hosting, Properties};
 use rashomon_harness::internal::system::variation::Variation;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::run::run_dir::RunDir;
@@ -171,6 +171,12 @@ impl Nats {
             && self.common.config.is_none()
             && self.release() >= Some((2, 10))
     }
+
+    /// Returns the time needed to replace a leader. A follower starts an election after four to
+    /// nine seconds, which cannot be configured.
+    fn election_time(&self) -> Duration {
+        Duration::from_secs(11) / u32::from(settings::timer_speed(&self.common.chosen))
+    }
 }
 
 impl System for Nats {
@@ -181,17 +187,6 @@ impl System for Nats {
             self.sync_interval.as_ref().map(|interval| format!("sync_interval={interval}")),
         ];
         binary::name_with_settings("nats", own.into_iter().flatten().chain(self.common.settings()))
-    }
-
-    fn is_selectable(&self) -> bool {
-        true
-    }
-
-    /// A stream survives the loss of any minority only if every node has a replica.
-    fn properties(&self) -> Properties {
-        let mut properties = Properties::default();
-        properties.survives_minority_of = self.replicas.unwrap_or(MAX_REPLICAS);
-        properties
     }
 
     fn nodes(&self) -> (RangeInclusive<u16>, u16) {
@@ -217,8 +212,20 @@ impl System for Nats {
         })
     }
 
-    fn admin_actions(&self) -> Vec<String> {
-        upgrade::admin_actions(&admin::ADMIN_ACTIONS, &self.common)
+    fn properties(&self) -> Properties {
+        Properties {
+            is_selectable: true,
+            hosting: Hosting::Sandbox,
+            pads_values: true,
+            admin_actions: upgrade::admin_actions(&admin::ADMIN_ACTIONS, &self.common),
+            disruptive_actions: &["compact-log", "remove-peer", "rescale"],
+            unsuited_to_hunts: &["transfer-leader"],
+            election_time: self.election_time(),
+            // Each message in JetStream's file store has a checksum.
+            detects_corruption: true,
+            survives_minority_of: self.replicas.unwrap_or(MAX_REPLICAS),
+            ..Properties::default()
+        }
     }
 
     fn stress_variants(&self) -> Vec<String> {
@@ -243,36 +250,7 @@ impl System for Nats {
         variations
     }
 
-    /// Returns the time needed to replace a leader. A follower starts an election after four to
-    /// nine seconds, which cannot be configured.
-    fn election_time(&self) -> Duration {
-        Duration::from_secs(11) / u32::from(settings::timer_speed(&self.common.chosen))
-    }
-
-    /// Excludes `transfer-leader` from the admin actions that run in the background, because it
-    /// only repeats `step-down`.
-    fn is_unsuited_to(&self, name: &str) -> bool {
-        name == "transfer-leader"
-    }
-
-    fn is_disruptive(&self, action: &str) -> bool {
-        ["compact-log", "remove-peer", "rescale"].contains(&action)
-    }
-
     fn resumes_first_start(&self) -> bool {
-        true
-    }
-
-    /// Returns true, because each message in JetStream's file store has a checksum.
-    fn detects_corruption(&self) -> bool {
-        true
-    }
-
-    fn pads_values(&self) -> bool {
-        true
-    }
-
-    fn needs_hosts(&self) -> bool {
         true
     }
 

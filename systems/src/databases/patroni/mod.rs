@@ -22,6 +22,7 @@ use rashomon_checker::verdict::Guarantees;
 use rashomon_harness::internal::client::{Endpoint, Endpoints};
 use rashomon_harness::internal::judge::caveat::{Caveat, Trigger};
 use rashomon_harness::internal::run_files::inputs::Inputs;
+use rashomon_harness::internal::system::properties::{Hosting, Properties};
 use rashomon_harness::internal::system::variation::Variation;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::run::run_dir::RunDir;
@@ -130,6 +131,18 @@ impl FromStr for Patroni {
     }
 }
 
+impl Patroni {
+    /// Returns the time needed for a failover. The leader's lock expires after `ttl`. A replica
+    /// notices within two `loop_wait` intervals, and its promotion takes a few more seconds.
+    fn election_time(&self) -> Duration {
+        let setting =
+            |name, default| u64::from(self.common.configured_number(name).unwrap_or(default));
+        let ttl = setting("ttl", MIN_TTL_S).max(MIN_TTL_S.into());
+        let ttl = self.common.chosen.number("ttl").unwrap_or(ttl);
+        Duration::from_secs(ttl + 2 * setting("loop_wait", 1) + 3)
+    }
+}
+
 impl System for Patroni {
     fn name(&self) -> String {
         let own = [
@@ -140,10 +153,6 @@ impl System for Patroni {
             "patroni",
             own.into_iter().flatten().chain(self.common.settings()),
         )
-    }
-
-    fn is_selectable(&self) -> bool {
-        true
     }
 
     fn nodes(&self) -> (RangeInclusive<u16>, u16) {
@@ -169,12 +178,16 @@ impl System for Patroni {
         })
     }
 
-    fn admin_actions(&self) -> Vec<String> {
-        postgres::admin::actions()
-    }
-
-    fn pads_values(&self) -> bool {
-        true
+    fn properties(&self) -> Properties {
+        Properties {
+            is_selectable: true,
+            hosting: Hosting::Sandbox,
+            pads_values: true,
+            admin_actions: postgres::admin::actions(),
+            unsuited_to_hunts: &["switch-wal"],
+            election_time: self.election_time(),
+            ..Properties::default()
+        }
     }
 
     fn variations(&self) -> Vec<Variation> {
@@ -183,28 +196,8 @@ impl System for Patroni {
         [own, REPLICATED_TUNING.variations(&self.common, postgres)].concat()
     }
 
-    /// Excludes the admin action `switch-wal`. Repeated WAL switches remove segments that a
-    /// disconnected replica still needs, and an operator must then reinitialise the replica.
-    fn is_unsuited_to(&self, name: &str) -> bool {
-        name == "switch-wal"
-    }
-
     fn stress_variants(&self) -> Vec<String> {
         SERVER_BINARY.variants(&self.name())
-    }
-
-    /// Returns the time needed for a failover. The leader's lock expires after `ttl`. A replica
-    /// notices within two `loop_wait` intervals, and its promotion takes a few more seconds.
-    fn election_time(&self) -> Duration {
-        let setting =
-            |name, default| u64::from(self.common.configured_number(name).unwrap_or(default));
-        let ttl = setting("ttl", MIN_TTL_S).max(MIN_TTL_S.into());
-        let ttl = self.common.chosen.number("ttl").unwrap_or(ttl);
-        Duration::from_secs(ttl + 2 * setting("loop_wait", 1) + 3)
-    }
-
-    fn needs_hosts(&self) -> bool {
-        true
     }
 
     fn why_needs_namespaces(&self) -> Option<String> {

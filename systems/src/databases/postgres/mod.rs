@@ -26,6 +26,7 @@ use rashomon_harness::internal::client::status::{StatusResult, answer_within};
 use rashomon_harness::internal::client::{DatabaseApi, Endpoint, Endpoints, NodeStatus};
 use rashomon_harness::internal::run_files::inputs::Inputs;
 use rashomon_harness::internal::run_files::transcript::note_setup;
+use rashomon_harness::internal::system::properties::{Hosting, Properties};
 use rashomon_harness::internal::system::variation::Variation;
 use rashomon_harness::operation::Operation;
 use rashomon_harness::plan::Plan;
@@ -124,14 +125,17 @@ impl FromStr for Postgres {
     }
 }
 
+impl Postgres {
+    /// Returns a short time, because a single server has no election for a fault to outlast.
+    fn election_time(&self) -> Duration {
+        Duration::from_secs(1)
+    }
+}
+
 impl System for Postgres {
     fn name(&self) -> String {
         let level = (self.level != SERIALIZABLE).then(|| format!("isolation={}", self.level));
         binary::name_with_settings("postgres", level.into_iter().chain(self.common.settings()))
-    }
-
-    fn is_selectable(&self) -> bool {
-        true
     }
 
     fn nodes(&self) -> (RangeInclusive<u16>, u16) {
@@ -149,12 +153,15 @@ impl System for Postgres {
         })
     }
 
-    fn admin_actions(&self) -> Vec<String> {
-        admin::actions()
-    }
-
-    fn pads_values(&self) -> bool {
-        true
+    fn properties(&self) -> Properties {
+        Properties {
+            is_selectable: true,
+            hosting: Hosting::Sandbox,
+            pads_values: true,
+            admin_actions: admin::actions(),
+            election_time: self.election_time(),
+            ..Properties::default()
+        }
     }
 
     fn variations(&self) -> Vec<Variation> {
@@ -176,15 +183,6 @@ impl System for Postgres {
                 .unwrap_or(name)
         });
         varied.chain(SERVER_BINARY.variants(&self.name())).collect()
-    }
-
-    /// Returns a short time, because a single server has no election for a fault to outlast.
-    fn election_time(&self) -> Duration {
-        Duration::from_secs(1)
-    }
-
-    fn needs_hosts(&self) -> bool {
-        true
     }
 
     fn why_needs_namespaces(&self) -> Option<String> {

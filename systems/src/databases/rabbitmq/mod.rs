@@ -29,7 +29,7 @@ use rashomon_harness::internal::client::status::StatusResult;
 use rashomon_harness::internal::client::{DatabaseApi, Endpoint, Endpoints};
 use rashomon_harness::internal::judge::caveat::{Caveat, Trigger};
 use rashomon_harness::internal::run_files::inputs::Inputs;
-use rashomon_harness::internal::system::properties::Properties;
+use rashomon_harness::internal::system::properties::{Hosting, Properties};
 use rashomon_harness::internal::system::variation::Variation;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::run::run_dir::RunDir;
@@ -129,6 +129,22 @@ impl RabbitMq {
             found.parent() == Some(Path::new("/usr/sbin")) && debian_server.is_file();
         Ok(if is_debian_wrapper { debian_server } else { found })
     }
+
+    fn admin_actions(&self) -> Vec<String> {
+        let for_quorum = admin::ADMIN_ACTIONS.into_iter().filter(|_| !self.is_mirrored);
+        for_quorum.chain([RACE]).map(String::from).collect()
+    }
+
+    /// Returns the time needed to replace a leader. A quorum queue elects one within ten seconds,
+    /// or sooner if its failure detector polls more often. A mirrored queue takes up to 1.25 times
+    /// `net_ticktime` to notice the failure.
+    fn election_time(&self) -> Duration {
+        let default = if self.common.config.is_some() { 60 } else { 5 };
+        let tick = u64::from(self.common.configured_number("net_ticktime").unwrap_or(default));
+        let polling = self.common.chosen.number(settings::POLL_INTERVAL);
+        let quorum = polling.map_or(10, |interval| 2 + interval.div_ceil(500));
+        Duration::from_secs(if self.is_mirrored { (tick + tick / 4).max(10) } else { quorum } + 2)
+    }
 }
 
 impl System for RabbitMq {
@@ -141,14 +157,6 @@ impl System for RabbitMq {
             "rabbitmq",
             own.into_iter().flatten().chain(self.common.settings()),
         )
-    }
-
-    fn is_selectable(&self) -> bool {
-        true
-    }
-
-    fn properties(&self) -> Properties {
-        Properties::default().surviving_minority(!self.is_mirrored)
     }
 
     fn nodes(&self) -> (RangeInclusive<u16>, u16) {
@@ -167,9 +175,15 @@ impl System for RabbitMq {
         })
     }
 
-    fn admin_actions(&self) -> Vec<String> {
-        let for_quorum = admin::ADMIN_ACTIONS.into_iter().filter(|_| !self.is_mirrored);
-        for_quorum.chain([RACE]).map(String::from).collect()
+    fn properties(&self) -> Properties {
+        Properties {
+            is_selectable: true,
+            hosting: Hosting::Sandbox,
+            admin_actions: self.admin_actions(),
+            election_time: self.election_time(),
+            survives_minority_of: if self.is_mirrored { 0 } else { Properties::ANY_SIZE },
+            ..Properties::default()
+        }
     }
 
     fn variations(&self) -> Vec<Variation> {
@@ -178,21 +192,6 @@ impl System for RabbitMq {
 
     fn stress_variants(&self) -> Vec<String> {
         SERVER_BINARY.variants(&self.name())
-    }
-
-    /// Returns the time needed to replace a leader. A quorum queue elects one within ten seconds,
-    /// or sooner if its failure detector polls more often. A mirrored queue takes up to 1.25 times
-    /// `net_ticktime` to notice the failure.
-    fn election_time(&self) -> Duration {
-        let default = if self.common.config.is_some() { 60 } else { 5 };
-        let tick = u64::from(self.common.configured_number("net_ticktime").unwrap_or(default));
-        let polling = self.common.chosen.number(settings::POLL_INTERVAL);
-        let quorum = polling.map_or(10, |interval| 2 + interval.div_ceil(500));
-        Duration::from_secs(if self.is_mirrored { (tick + tick / 4).max(10) } else { quorum } + 2)
-    }
-
-    fn needs_hosts(&self) -> bool {
-        true
     }
 
     /// Returns RabbitMQ's installation directory instead of a binary, because the directory's name

@@ -20,6 +20,7 @@ use rashomon_harness::internal::client::status::{NotServing, StatusResult, answe
 use rashomon_harness::internal::client::{DatabaseApi, Endpoint, Endpoints, NodeStatus};
 use rashomon_harness::internal::judge::caveat::{Caveat, Trigger};
 use rashomon_harness::internal::run_files::inputs::Inputs;
+use rashomon_harness::internal::system::properties::{Hosting, Properties};
 use rashomon_harness::internal::system::variation::Variation;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::run::run_dir::RunDir;
@@ -63,13 +64,19 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 #[derive(Clone, Debug)]
 struct RedisCluster(Redis);
 
+impl RedisCluster {
+    /// Returns the time needed for a failover. Servers agree on a failure within twice
+    /// `cluster-node-timeout`, and a replica then waits about a second before it takes over.
+    fn election_time(&self) -> Duration {
+        let default = if self.0.common.config.is_some() { 15_000 } else { 1_500 };
+        let timeout = self.0.common.configured_number("cluster-node-timeout").unwrap_or(default);
+        Duration::from_millis(timeout.into()) * 2 + Duration::from_secs(2)
+    }
+}
+
 impl System for RedisCluster {
     fn name(&self) -> String {
         self.0.name_with_settings("redis-cluster")
-    }
-
-    fn is_selectable(&self) -> bool {
-        true
     }
 
     fn nodes(&self) -> (RangeInclusive<u16>, u16) {
@@ -87,8 +94,14 @@ impl System for RedisCluster {
         })
     }
 
-    fn admin_actions(&self) -> Vec<String> {
-        super::admin::ADMIN_ACTIONS.map(String::from).into()
+    fn properties(&self) -> Properties {
+        Properties {
+            is_selectable: true,
+            hosting: Hosting::Sandbox,
+            admin_actions: super::admin::ADMIN_ACTIONS.map(String::from).into(),
+            election_time: self.election_time(),
+            ..Properties::default()
+        }
     }
 
     fn stress_variants(&self) -> Vec<String> {
@@ -97,18 +110,6 @@ impl System for RedisCluster {
 
     fn variations(&self) -> Vec<Variation> {
         self.0.variations_of(&CLUSTER_TUNING)
-    }
-
-    /// Returns the time needed for a failover. Servers agree on a failure within twice
-    /// `cluster-node-timeout`, and a replica then waits about a second before it takes over.
-    fn election_time(&self) -> Duration {
-        let default = if self.0.common.config.is_some() { 15_000 } else { 1_500 };
-        let timeout = self.0.common.configured_number("cluster-node-timeout").unwrap_or(default);
-        Duration::from_millis(timeout.into()) * 2 + Duration::from_secs(2)
-    }
-
-    fn needs_hosts(&self) -> bool {
-        true
     }
 
     fn program(&self) -> Result<Option<PathBuf>, SystemError> {

@@ -23,6 +23,7 @@ use rashomon_checker::verdict::Guarantees;
 use rashomon_harness::internal::client::Endpoints;
 use rashomon_harness::internal::judge::caveat::{Caveat, Trigger};
 use rashomon_harness::internal::run_files::inputs::Inputs;
+use rashomon_harness::internal::system::properties::{Hosting, Properties};
 use rashomon_harness::internal::system::variation::Variation;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::run::run_dir::RunDir;
@@ -130,15 +131,17 @@ impl Redis {
         }
         Ok(redis)
     }
+
+    /// Returns the time needed for a failover. Sentinels declare a master down, wait up to a second,
+    /// and then vote and promote a replica.
+    fn election_time(&self) -> Duration {
+        Duration::from_millis(self.down_after_ms() + 3_500)
+    }
 }
 
 impl System for Redis {
     fn name(&self) -> String {
         self.name_with_settings("redis")
-    }
-
-    fn is_selectable(&self) -> bool {
-        true
     }
 
     /// The start script copies the user's configuration, and does not complete a partial copy.
@@ -170,8 +173,14 @@ impl System for Redis {
         })
     }
 
-    fn admin_actions(&self) -> Vec<String> {
-        admin::ADMIN_ACTIONS.map(String::from).into()
+    fn properties(&self) -> Properties {
+        Properties {
+            is_selectable: true,
+            hosting: Hosting::Sandbox,
+            admin_actions: admin::ADMIN_ACTIONS.map(String::from).into(),
+            election_time: self.election_time(),
+            ..Properties::default()
+        }
     }
 
     fn stress_variants(&self) -> Vec<String> {
@@ -188,16 +197,6 @@ impl System for Redis {
             variations.push(Variation::choice("waitaof", ["1"]));
         }
         variations
-    }
-
-    /// Returns the time needed for a failover. Sentinels declare a master down, wait up to a second,
-    /// and then vote and promote a replica.
-    fn election_time(&self) -> Duration {
-        Duration::from_millis(self.down_after_ms() + 3_500)
-    }
-
-    fn needs_hosts(&self) -> bool {
-        true
     }
 
     fn program(&self) -> Result<Option<PathBuf>, SystemError> {

@@ -25,7 +25,7 @@ use rashomon_harness::internal::client::status::{NotServing, StatusResult, answe
 use rashomon_harness::internal::client::{DatabaseApi, Endpoint, Endpoints, NodeStatus};
 use rashomon_harness::internal::judge::caveat::Caveat;
 use rashomon_harness::internal::run_files::inputs::Inputs;
-use rashomon_harness::internal::system::properties::Properties;
+use rashomon_harness::internal::system::properties::{Hosting, Properties};
 use rashomon_harness::internal::system::variation::Variation;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::run::run_dir::RunDir;
@@ -131,18 +131,24 @@ fn release_jar(dir: &Path) -> Option<PathBuf> {
     files.into_iter().find(is_server)
 }
 
+impl ZooKeeper {
+    /// Returns the time needed to replace a leader. Followers abandon a leader after `syncLimit`
+    /// times `tickTime`. Three more `tickTime` intervals allow for the vote and for catching up.
+    fn election_time(&self) -> Duration {
+        let setting =
+            |name, default| u64::from(self.common.configured_number(name).unwrap_or(default));
+        let sync_limit = match self.common.chosen.has("tickTime") {
+            true => SYNC_LIMIT.into(),
+            false => setting("syncLimit", SYNC_LIMIT),
+        };
+        Duration::from_millis(setting("tickTime", 1_000).saturating_mul(sync_limit + 3))
+    }
+}
+
 impl System for ZooKeeper {
     fn name(&self) -> String {
         let sync = self.sync.then(|| "sync=true".to_owned());
         binary::name_with_settings("zookeeper", sync.into_iter().chain(self.common.settings()))
-    }
-
-    fn is_selectable(&self) -> bool {
-        true
-    }
-
-    fn properties(&self) -> Properties {
-        Properties::default().surviving_minority(true)
     }
 
     fn nodes(&self) -> (RangeInclusive<u16>, u16) {
@@ -162,8 +168,17 @@ impl System for ZooKeeper {
         Ok(Profile { name: self.name(), guarantees, ..managed_cluster::default_profile() })
     }
 
-    fn admin_actions(&self) -> Vec<String> {
-        admin::ADMIN_ACTIONS.map(String::from).into()
+    fn properties(&self) -> Properties {
+        Properties {
+            is_selectable: true,
+            hosting: Hosting::Sandbox,
+            admin_actions: admin::ADMIN_ACTIONS.map(String::from).into(),
+            election_time: self.election_time(),
+            // ZooKeeper's transaction logs and snapshots have checksums.
+            detects_corruption: true,
+            survives_minority_of: Properties::ANY_SIZE,
+            ..Properties::default()
+        }
     }
 
     fn stress_variants(&self) -> Vec<String> {
@@ -174,28 +189,7 @@ impl System for ZooKeeper {
         TUNING.variations(&self.common, self.program())
     }
 
-    /// Returns the time needed to replace a leader. Followers abandon a leader after `syncLimit`
-    /// times `tickTime`. Three more `tickTime` intervals allow for the vote and for catching up.
-    fn election_time(&self) -> Duration {
-        let setting =
-            |name, default| u64::from(self.common.configured_number(name).unwrap_or(default));
-        let sync_limit = match self.common.chosen.has("tickTime") {
-            true => SYNC_LIMIT.into(),
-            false => setting("syncLimit", SYNC_LIMIT),
-        };
-        Duration::from_millis(setting("tickTime", 1_000).saturating_mul(sync_limit + 3))
-    }
-
     fn resumes_first_start(&self) -> bool {
-        true
-    }
-
-    /// Returns true, because ZooKeeper's transaction logs and snapshots have checksums.
-    fn detects_corruption(&self) -> bool {
-        true
-    }
-
-    fn needs_hosts(&self) -> bool {
         true
     }
 

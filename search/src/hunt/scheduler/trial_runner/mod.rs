@@ -74,7 +74,7 @@ impl TrialRunner<'_> {
             }
             Ok((system, plan)) => {
                 if trial.timeline.names.is_empty() {
-                    trial.timeline.names = system.node_names();
+                    trial.timeline.names = system.properties().node_names;
                 }
                 let record =
                     self.run_live(&trial, (&*system, &plan), early_end, (&mut outcome, &mut seen))?;
@@ -125,7 +125,7 @@ impl TrialRunner<'_> {
             *seen = serde_json::from_slice(&file).unwrap_or_default();
             let run = fs::canonicalize(directory.path()).unwrap_or_default();
             seen.retain(|seen| {
-                !is_outside_store(&seen.point, &run, system.may_keep_data_anywhere())
+                !is_outside_store(&seen.point, &run, system.properties().may_keep_data_anywhere)
             });
             outcome.control(&trial.timeline).is_some()
                 || self.state().is_first_to_show(record, outcome)

@@ -3,6 +3,7 @@ use std::ops::RangeInclusive;
 use rashomon_checker::verdict::Guarantees;
 use rashomon_harness::internal::planning::capabilities::Capabilities;
 use rashomon_harness::internal::system::missing_operation::MissingOperation;
+use rashomon_harness::internal::system::properties::{Hosting, Properties};
 use rashomon_harness::plan::Plan;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
@@ -52,8 +53,8 @@ impl System for FakeStore {
         })
     }
 
-    fn needs_hosts(&self) -> bool {
-        true
+    fn properties(&self) -> Properties {
+        Properties { hosting: Hosting::Sandbox, ..Properties::default() }
     }
 
     fn missing_operations(&self) -> Vec<MissingOperation> {
