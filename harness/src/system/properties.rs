@@ -48,7 +48,7 @@ pub struct Properties {
     /// The nodes whose data the other nodes may lack, such as the services beside a store's servers.
     /// Random faults do not damage their files.
     pub unreplicated_nodes: BTreeSet<Node>,
-    /// The system's custom workloads. The first is its default.
+    /// The workloads that the system defines or was made for. The first is its default.
     pub own_workloads: Vec<WorkloadName>,
     /// Whether the clients support the workload option `value-size`, which pads values.
     pub pads_values: bool,

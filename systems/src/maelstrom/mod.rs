@@ -175,7 +175,13 @@ impl System for Maelstrom {
     }
 
     fn properties(&self) -> Properties {
-        Properties { is_selectable: true, hosting: Hosting::Embedded, ..Properties::default() }
+        let workload = self.setup.workload.workload().parse();
+        Properties {
+            is_selectable: true,
+            hosting: Hosting::Embedded,
+            own_workloads: vec![workload.expect("every protocol has a workload")],
+            ..Properties::default()
+        }
     }
 
     fn inputs(&self) -> Inputs {
