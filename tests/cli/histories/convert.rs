@@ -38,6 +38,18 @@ fn a_round_trip_preserves_the_history() {
 }
 
 #[test]
+fn edn_has_the_key_value_pairs_that_jepsen_reads() {
+    let dir = TestDir::new();
+    dir.write("history.jsonl", HISTORY);
+    assert_eq!(dir.rashomon(&["convert", "history.jsonl", "history.edn"]).code(), Some(0));
+    let written = fs::read_to_string(dir.path().join("history.edn")).unwrap();
+    assert!(
+        written.contains(r#":f :read, :value ["x" 1]"#) && !written.contains(":key"),
+        "{written}"
+    );
+}
+
+#[test]
 fn formats_can_be_given_explicitly() {
     let dir = TestDir::new();
     dir.write("log", "0\t:invoke\t:write\t[7 1]\n0\t:ok\t:write\t[7 1]\n");

@@ -92,7 +92,7 @@ pub(crate) fn assert_statements_work(store: &str, workload: &str, schedule: &str
         "cannot execute",
         "doesn't exist",
     ];
-    let mut actions = registry::find(store).unwrap().admin_actions();
+    let mut actions = registry::find(store).unwrap().properties().admin_actions;
     // A race sometimes stalls a Galera node (docs/databases/galera.md).
     actions.retain(|it| it != "race" || !store.starts_with("galera"));
     let step = |(index, action)| format!("at {}ms admin {action} on n1", 100 + 150 * index);

@@ -6,6 +6,7 @@ mod long_runs;
 mod merging;
 mod mock;
 mod plans;
+mod refusals;
 mod routes;
 mod stored_results;
 mod termination;

@@ -61,3 +61,37 @@ impl File {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse(lines: &str) -> Result<File, String> {
+        File::parse(&format!("client = 'x'\n{lines}"), &[]).map_err(|error| format!("{error:?}"))
+    }
+
+    #[test]
+    fn a_store_has_other_sizes_only_if_its_nodes_learn_them() {
+        for (lines, sizes, follows) in [
+            ("start = 'x n1 n2 n3'", (1..=7, 3), false),
+            ("start = 'x {peers}'", (1..=7, 3), true),
+            ("start = 'x'\nenv.SIZE = '{count}'", (1..=7, 3), true),
+            ("start = 'x'\nsetup = [{ run = 'join {nodes}' }]", (1..=7, 3), true),
+            ("start = 'x {peers}'\ncount = 4", (4..=4, 4), true),
+        ] {
+            let file = parse(lines).unwrap();
+            assert_eq!((file.sizes(), file.follows_size()), (sizes, follows), "{lines}");
+        }
+    }
+
+    #[test]
+    fn a_count_that_the_nodes_cannot_have_is_refused() {
+        for lines in [
+            "start = 'x'\ncount = 0",
+            "start = 'x'\ncount = 3\nport = [9001, 9002]",
+            "nodes = ['127.0.0.1:1']\ncount = 1",
+        ] {
+            assert!(parse(lines).unwrap_err().contains("`count`"), "{lines}");
+        }
+    }
+}
