@@ -47,12 +47,15 @@ fn every_command_refuses_what_cannot_be_tested_before_anything_starts() {
         let run = rashomon(&dir, &format!("{command} --store external.toml --jobs 2"));
         assert_output(&run, 2, &["use --jobs 1"]);
     }
+    let address = |port: u16| format!("127.0.0.1:{port}");
     for line in
         ["compare started.toml external.toml", "campaign --store external.toml,started.toml"]
     {
-        dir.write("external.toml", format!("nodes = [\"127.0.0.1:1\", \"127.0.0.1:2\"]{REQUESTS}"));
+        dir.write("external.toml", format!("nodes = {:?}{REQUESTS}", [1, 2, 3].map(address)));
         assert_output(&rashomon(&dir, line), 2, &["with separate commands"]);
     }
+    dir.write("four.toml", format!("start = \"touch started\"\ncount = 4{REQUESTS}"));
+    assert_output(&rashomon(&dir, "compare started.toml four.toml"), 2, &["needs 4 nodes"]);
     assert!(!dir.path().join("started").exists() && !dir.path().join("runs").exists());
 }
 

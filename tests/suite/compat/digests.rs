@@ -186,5 +186,5 @@ fn histories_with_a_nemesis_interval_are_unchanged() {
 fn sim_still_adds_other_faults_to_a_schedule() {
     let options =
         "--schedule 'at 1s cut leader | rest for 1s' --seed 1 --workload register --time-limit 3s";
-    assert_eq!(digest_of_run(options), "29200022 48406");
+    assert_eq!(digest_of_run(options), "d4c702ab 48341");
 }

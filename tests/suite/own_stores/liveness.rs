@@ -115,8 +115,12 @@ impl<const FLAW: u8, const CLAIMS: bool> Embedded for Replica<FLAW, CLAIMS> {
     const FUNCTIONS: &[&str] = &["read", "write"];
     const HAS_LEADER: bool = false;
     const SURVIVES_MINORITY: bool = CLAIMS;
-    const ELECTION_TIME: Option<Duration> =
-        if FLAW == DECLARED_SLOW { Some(Duration::from_secs(13)) } else { None };
+    const ELECTION_TIME: Option<Duration> = match FLAW {
+        DECLARED_SLOW => Some(Duration::from_secs(13)),
+        // A cut of one second then shows that the store survives it.
+        _ if !CLAIMS => Some(Duration::from_millis(500)),
+        _ => None,
+    };
 
     async fn start(setup: Setup) -> Result<Self, StartError> {
         let has_started = setup.disk::<Mutex<bool>>("has started");
@@ -188,23 +192,25 @@ fn violation<E: Embedded>(test: Test<E>, parts: &[&str]) -> String {
     why.to_owned()
 }
 
-/// Runs `test`, which must pass, and returns its `results.json` and its history.
+/// Runs `test`, which must pass, and returns its notes and its history.
 fn passed<E: Embedded>(test: Test<E>) -> (String, String) {
     let dir = TestDir::new();
     test.options(&format!("--keep-valid --out '{}'", dir.path().display())).run();
     let [results, history] =
         ["results.json", "history.jsonl"].map(|name| files_named(name, dir.path()).concat());
     assert!(!results.is_empty() && !history.is_empty());
-    (results, history)
+    let results: serde_json::Value = serde_json::from_str(&results).unwrap();
+    (results["notes"].to_string(), history)
 }
 
 #[test]
 #[ignore = "slow tier"]
 fn a_stuck_replica_is_found_and_named_with_a_claim_or_a_precedent() {
-    let parts = [AFTER_RECOVERY, "served without n", "n3 is probably stuck"];
-    violation(once::<Replica<STUCK_AFTER_RESTART, false>>(7, EACH_NODE), &parts);
+    let parts = ["n3 is probably stuck", "SURVIVES_MINORITY"];
+    assert_fails(once::<Replica<STUCK_AFTER_RESTART, false>>(7, EACH_NODE), "UNKNOWN", &parts);
     for (nodes, stuck) in [(3, 1), (3, 2), (3, 3), (4, 4), (5, 1), (5, 3), (5, 5)] {
-        for other_fault in ["", "; at 0.2s cut n2 | rest for 0.3s", "; at 0.2s pause n2 for 0.3s"] {
+        // Another kill would leave a second node stuck, so that the control fails too.
+        for other_fault in ["; at 0.2s cut n2 | rest for 0.3s", "; at 0.2s pause n2 for 0.3s"] {
             let schedule = format!("at 1s kill n{stuck} for 0.5s{other_fault}");
             let test = once::<Replica<STUCK_AFTER_RESTART, true>>(2, &schedule).nodes(nodes);
             let message = violation(test, &[AFTER_RECOVERY, CLAIM]);
@@ -218,7 +224,7 @@ fn a_stuck_replica_is_found_and_named_with_a_claim_or_a_precedent() {
 #[ignore = "slow tier"]
 fn a_stalled_majority_is_waived_by_its_own_symptom() {
     let dir = TestDir::new();
-    let stalled = || once::<Replica<STUCK_AFTER_RESTART, true>>(2, "at 1s kill n3 for 0.5s");
+    let stalled = || once::<Replica<STUCK_AFTER_RESTART, true>>(7, EACH_NODE);
     failure_in(stalled(), dir.path());
     let entry = files_named("known-issues.toml", dir.path()).remove(0);
     assert!(entry.contains("majority-stalled") && !entry.contains("not-recovered"), "{entry}");
@@ -234,8 +240,8 @@ fn a_stalled_majority_is_waived_by_its_own_symptom() {
 fn without_a_claim_or_a_precedent_nobody_is_accused_and_the_run_says_so() {
     let (results, _) =
         passed(once::<Replica<STUCK_AFTER_RESTART, false>>(2, "at 1s kill n3 for 0.5s"));
-    assert!(results.contains("needed n3, which may be stuck unnoticed"), "{results}");
-    assert!(results.contains("SURVIVES_MINORITY"), "{results}");
+    assert!(results.contains("a stuck replica may go unnoticed"), "{results}");
+    assert!(results.contains("(survives_minority)"), "{results}");
 }
 
 #[test]
@@ -300,7 +306,10 @@ fn a_precedent_needs_the_same_nodes_and_a_cut_is_none_for_a_kill() {
     ] {
         let schedule = format!("at 1s {first} for 1s; at 6s {second}");
         let test = once::<Replica<LOSES_TOLERANCE, false>>(18, &schedule);
-        let message = violation(test, &["served without"]);
+        let dir = TestDir::new();
+        assert!(failure_in(test, dir.path()).starts_with("UNKNOWN"), "{schedule}");
+        let message = files_named("results.json", dir.path()).concat();
+        assert!(message.contains("served without"), "{schedule}: {message}");
         assert_eq!(!message.contains(AFTER_RECOVERY), is_judged, "{schedule}: {message}");
     }
 }

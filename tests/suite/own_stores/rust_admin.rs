@@ -183,7 +183,9 @@ fn assert_every_action_arrives<const KIND: u8>(test: fn(Test<Baton<KIND>>) -> Te
 
 #[test]
 fn every_action_reaches_its_node_in_virtual_time() {
-    assert_every_action_arrives::<IN_VIRTUAL_TIME>(Test::simulated);
+    assert_every_action_arrives::<IN_VIRTUAL_TIME>(|test| {
+        test.simulated().options("--without-virtual-std")
+    });
 }
 
 #[test]

@@ -14,7 +14,7 @@ fn the_page_of_a_directory_has_the_warnings_and_the_reading_of_its_history() {
         "process,f,value,call,return,status\n0,put,a,1,2,200\n1,get,,3,4,404\n1,get",
     );
     let [checked, reported] = ["check", "report"].map(|command| dir.rashomon(&[command, "run"]));
-    assert_eq!([checked.code(), reported.code()], [Some(1); 2], "{}", reported.full_output());
+    assert_eq!([checked.code(), reported.code()], [Some(3); 2], "{}", reported.full_output());
     let page = fs::read_to_string(dir.path().join("run/history.html")).unwrap();
     for text in [checked.full_output(), reported.full_output(), page] {
         assert!(

@@ -197,6 +197,8 @@ def read_history(path):
         else:
             op = pending.pop(process)
             op.end, op.outcome = time, event["type"]
+            if f == "cas" and op.outcome == "ok" and value is False:
+                op.outcome = "fail"
             is_mismatch = op.outcome == "fail" and event.get("error", "").startswith(("mismatch", "another value"))
             op.served = op.outcome == "ok" or (f == "cas" and is_mismatch)
             if op.is_read():

@@ -9,8 +9,8 @@ fn a_refusal_is_checked_only_if_it_is_known_to_be_a_mismatch() {
         (Behaviour::Correct, r#"mismatch = ["409"]"#, 0),
         (Behaviour::RejectsCas, r#"mismatch = ["409"]"#, 1),
         (Behaviour::RejectsCas, r#"mismatch = ["409"], fail = ["4xx"]"#, 1),
-        (Behaviour::RejectsCas, r#"mismatch = ["4xx"], fail = ["409"]"#, 0),
-        (Behaviour::RejectsCas, r#"fail = ["409"]"#, 0),
+        (Behaviour::RejectsCas, r#"mismatch = ["4xx"], fail = ["409"]"#, 3),
+        (Behaviour::RejectsCas, r#"fail = ["409"]"#, 3),
     ] {
         let (dir, node) = (TestDir::new(), Mock::start(behaviour));
         Mock::describe(&[&node], &dir, Faults::None);
@@ -21,7 +21,8 @@ fn a_refusal_is_checked_only_if_it_is_known_to_be_a_mismatch() {
                        --concurrency 1 --workload register:keys=1 --operation-timeout 10s";
         let run = dir.rashomon(&Vec::from_iter(options.split_whitespace()));
         assert_eq!(run.code(), Some(code), "{conditions}: {}", run.full_output());
-        let is_unchecked = behaviour == Behaviour::RejectsCas && code == 0;
+        // Without a violation, the run is undecided because no compare-and-set succeeds.
+        let is_unchecked = code == 3;
         assert_eq!(run.stdout.contains("refused cas not checked"), is_unchecked, "{}", run.stdout);
     }
 }
