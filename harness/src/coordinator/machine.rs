@@ -282,7 +282,7 @@ impl Run {
     }
 
     /// Declares that the system may reject a membership or leadership request whose change has
-    /// already happened. See [`System::rejects_repeated_orders`](crate::system::System).
+    /// already happened. See [`Properties`](crate::system::properties::Properties).
     pub(crate) fn expect_repeated_orders_to_fail(&mut self) {
         self.faults.expect_repeated_requests_to_fail();
     }

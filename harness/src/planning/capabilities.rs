@@ -49,9 +49,9 @@ pub struct Capabilities {
     pub profile: Profile,
     /// The cluster size.
     pub nodes: u16,
-    /// The nodes that random faults may target: all that are not [spared](System::spared_nodes).
+    /// The nodes that random faults may target: all that are not [spared](crate::system::properties::Properties::spared_nodes).
     pub exposed: Vec<Node>,
-    /// Those of `exposed` that are not [unreplicated](System::unreplicated_nodes).
+    /// Those of `exposed` that are not [unreplicated](crate::system::properties::Properties::unreplicated_nodes).
     pub replicas: Vec<Node>,
     /// The store as the user named it, for messages.
     name: String,

@@ -49,7 +49,7 @@ pub struct Request {
     pub rate: f64,
     /// Duration of the workload.
     pub time_limit: Duration,
-    /// Client timeout for one operation; by default [`System::operation_timeout`].
+    /// Client timeout for one operation; by default [`operation_timeout`](crate::system::properties::Properties::operation_timeout).
     pub operation_timeout: Option<Duration>,
     /// Whether clients switch to another node for each operation.
     pub roam: bool,

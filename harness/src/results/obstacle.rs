@@ -24,11 +24,6 @@ pub enum Obstacle {
 }
 
 impl Obstacle {
-    /// Returns whether some node has lost the test's data.
-    pub fn is_missing_data(self) -> bool {
-        matches!(self, Obstacle::DataLost | Obstacle::ReplicaLost)
-    }
-
     /// Returns the name of the finding about a recovery that has failed for this reason.
     pub(crate) fn finding_name(self) -> &'static str {
         match self {

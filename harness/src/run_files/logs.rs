@@ -202,7 +202,7 @@ pub fn read(
 }
 
 /// Returns the lines of the log of `node` from the byte `start`, but at most its last
-/// [`SEARCHED_BYTES`] bytes. A link is not followed, because the run may come from someone else.
+/// `SEARCHED_BYTES` bytes. A link is not followed, because the run may come from someone else.
 pub fn last_lines(run: &RunDir, node: &str, start: u64) -> impl Iterator<Item = String> + use<> {
     let path = run.node(node).join(LOG_FILE);
     let open = || {

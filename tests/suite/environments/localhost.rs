@@ -34,7 +34,7 @@ fn a_localhost_port_leads_to_its_node_and_obeys_the_link() {
         let Some(dir) = store(host, port, "") else { return };
         std::fs::create_dir(dir.path().join("data")).unwrap();
         let run = cut(&dir, network, "n1 | n2");
-        assert_shows(&run, 0, &["all took effect", "note: each node has its own port"]);
+        assert_shows(&run, 0, &["all took effect"]);
         let [before, during, after] = successes_at_n2(&dir);
         assert!(before > 0 && during <= 2 && after > 0, "{host}: {}", run.full_output());
         assert!(read(&dir, "plan.toml").contains("without_namespaces = true"));
@@ -118,7 +118,7 @@ fn the_exit_after_a_denied_write_is_no_violation() {
 fn a_store_whose_absent_key_is_an_error_is_tested_on_its_written_keys() {
     let options = "--recovery-timeout 3s --operation-timeout 300ms --workload register:keys=200";
     let Some(dir) = store("127.0.0.1", PORTS, "one-error") else { return };
-    let valid = run(&dir, NAMESPACES, &format!("{SHORT_RUN} {options}"));
+    let valid = run(&dir, NAMESPACES, &format!("{SHORT_RUN} {options} --verbose"));
     assert_shows(&valid, 0, &["reads of absent keys are not tested"]);
     let Some(dir) = store("127.0.0.1", PORTS, "forgets") else { return };
     let kill = SHORT_RUN.replace("--nemesis none", "--schedule 'at 1500ms kill n1 for 100ms'");

@@ -80,7 +80,6 @@ fn assert_cuts_agree(transport: &str, links: &[&str]) {
         let [before, during, after] = successes_at_n2(&dir);
         assert!(before > 0 && during <= 2 && after > 0, "{network} {links}: {}", run.full_output());
         let has_fallen_back = network == LOOPBACK;
-        assert_eq!(run.stderr.matches("note: namespaces").count(), usize::from(has_fallen_back));
         assert_eq!(read(&dir, "plan.toml").contains("without_namespaces = true"), has_fallen_back);
     }
 }

@@ -2,7 +2,7 @@
 //! converge.
 //!
 //! The membership is restored, every key is read at every node, and the nodes must agree. Recovery
-//! fails when the system makes no progress for [`PROGRESS_TIMEOUT`], not merely because it is slow.
+//! fails when the system makes no progress for [`PROGRESS_TIMEOUT`](crate::system::properties::PROGRESS_TIMEOUT), not merely because it is slow.
 //! Progress means that the nodes reach a state not seen before, a membership change completes, or a
 //! key is read for the first time. Reading the same results again is not progress.
 

@@ -1,5 +1,5 @@
 //! The clean-up journal, which records every resource that would outlive a killed harness so that
-//! [`heal`] can remove it.
+//! [`heal`](crate::inject::heal::heal) can remove it.
 //!
 //! Destructors clean up after success, errors and panics, but nothing runs after SIGKILL. The
 //! journal therefore works like a database's write-ahead log (Mohan et al., "ARIES", 1992). Each

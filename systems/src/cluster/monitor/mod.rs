@@ -371,7 +371,8 @@ impl Monitor {
     pub(crate) fn explain(&self, nodes: &BTreeSet<Node>, unsettled: Unsettled) -> Unsettled {
         let state = self.state();
         let exit = nodes.iter().find_map(|node| state.nodes.get(node)?.exit.as_ref());
-        match exit.filter(|_| !unsettled.kind.is_missing_data()) {
+        let is_missing_data = matches!(unsettled.kind, Obstacle::DataLost | Obstacle::ReplicaLost);
+        match exit.filter(|_| !is_missing_data) {
             Some(Finding { message, details, exit, .. }) => {
                 let kind = exit.map_or(Obstacle::Unavailable, Obstacle::Exited);
                 let why = details.iter().fold(message.clone(), |why, line| why + "\n" + line);
