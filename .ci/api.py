@@ -16,6 +16,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parent.parent
 DOCS = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")) / "doc"
 LISTING = ROOT / "tests/data/api.txt"
+# Users reach `builtin` and `search` only through the other crates.
 PARTS = ["campaign", "checker", "harness", "nemesis", "report", "simulator", "stores", "systems"]
 CRATES = ["rashomon", *(f"rashomon_{part}" for part in PARTS)]
 MAX_ITEMS = 350

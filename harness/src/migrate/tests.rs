@@ -320,7 +320,8 @@ fn no_other_module_mentions_an_earlier_release() {
     let mention = Regex::new(mention).unwrap();
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
     let crates =
-        ". builtin campaign checker harness nemesis report simulator stores systems".split(' ');
+        ". builtin campaign checker harness nemesis report search simulator stores systems"
+            .split(' ');
     let mut files: Vec<PathBuf> =
         crates.flat_map(|name| source_files(&root.join(name).join("src"))).collect();
     assert!(files.len() > 500, "{files:?}");

@@ -78,7 +78,7 @@ pub trait System: Send + Sync {
     /// Fails if the system's settings do not allow that size.
     fn profile(&self, nodes: u16) -> Result<Profile, Unsuitable>;
 
-    /// Returns the constants that describe the system. This is called often, so it must do no I/O.
+    /// Returns the constants that describe the system. A run asks for them many times.
     fn properties(&self) -> Properties {
         Properties::default()
     }

@@ -291,6 +291,7 @@ impl System for StoreFileDefinition {
             declared_outages: self.file.unavailable.clone(),
             custom_faults: self.file.custom_faults.keys().cloned().collect(),
             admin_actions: self.file.admin.keys().cloned().collect(),
+            // Many stores reject a write of `null`.
             unsuited_to_hunts: if self.file.deletes_by_writing_null() { &["delete"] } else { &[] },
             rejects_repeated_orders: true,
             election_time: Duration::from_millis(

@@ -219,10 +219,12 @@ impl System for Nats {
             pads_values: true,
             admin_actions: upgrade::admin_actions(&admin::ADMIN_ACTIONS, &self.common),
             disruptive_actions: &["compact-log", "remove-peer", "rescale"],
+            // It only repeats `step-down`.
             unsuited_to_hunts: &["transfer-leader"],
             election_time: self.election_time(),
             // Each message in JetStream's file store has a checksum.
             detects_corruption: true,
+            // A stream survives the loss of any minority only if every node has a replica.
             survives_minority_of: self.replicas.unwrap_or(MAX_REPLICAS),
             ..Properties::default()
         }

@@ -184,6 +184,8 @@ impl System for Patroni {
             hosting: Hosting::Sandbox,
             pads_values: true,
             admin_actions: postgres::admin::actions(),
+            // Repeated switches remove segments that a disconnected replica still needs, and an
+            // operator must then reinitialise the replica.
             unsuited_to_hunts: &["switch-wal"],
             election_time: self.election_time(),
             ..Properties::default()

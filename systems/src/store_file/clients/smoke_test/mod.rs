@@ -359,12 +359,23 @@ impl SmokeTest<'_> {
     async fn compare_and_set(&mut self) -> Result<Option<MissingOperation>, SystemError> {
         let mut rejections = 0;
         let mut first_mismatch = None;
-        while let Err(why) = self.retry_until_definite(&cas(7, 8)).await? {
-            if why == mismatch::ANOTHER_VALUE || self.read_until(|_| true).await? != Value::Int(7) {
+        loop {
+            let rejection = match self.retry_until_definite(&cas(7, 8)).await? {
+                Outcome::Ok(_) => return self.check_cas_compares().await.map(|()| None),
+                // The run leaves such a refusal unchecked, as it may be contention.
+                Outcome::Fail(why) if mismatch::is_error_code(&why) => return Ok(None),
+                Outcome::Fail(why) | Outcome::Info(why) => Some(why),
+                Outcome::Mismatch { .. } => None,
+            };
+            if self.read_until(|_| true).await? != Value::Int(7) {
                 return Ok(None);
             }
-            if !mismatch::is_error_code(&why) {
+            if let Some(why) = rejection {
                 rejections += 1;
+                if rejections == CAS_REJECTIONS {
+                    let why = format!("the smoke test's `cas` failed with {why:?}");
+                    return Ok(Some(MissingOperation::Cas(why)));
+                }
             } else if first_mismatch.get_or_insert_with(Instant::now).elapsed() > VISIBILITY_TIMEOUT
             {
                 // Otherwise every compare-and-set of the run would be a violation.
@@ -373,13 +384,8 @@ impl SmokeTest<'_> {
                      check how it sends the expected value or version",
                 ));
             }
-            if rejections == CAS_REJECTIONS {
-                let why = format!("the smoke test's `cas` failed with {why:?}");
-                return Ok(Some(MissingOperation::Cas(why)));
-            }
             tokio::time::sleep(RETRY_DELAY).await;
         }
-        self.check_cas_compares().await.map(|()| None)
     }
 
     /// Tests the effect of a compare-and-set that has succeeded, and that a second one fails.
@@ -409,24 +415,19 @@ impl SmokeTest<'_> {
         self.deadline = self.deadline.max(Instant::now() + VISIBILITY_TIMEOUT);
     }
 
-    /// Retries an operation until it has a definite outcome. Returns its result, or the reason why
-    /// it failed.
+    /// Retries an operation until it has a definite outcome, and returns that.
     async fn retry_until_definite(
         &mut self,
         operation: &Operation,
-    ) -> Result<Result<Value, String>, SystemError> {
+    ) -> Result<Outcome, SystemError> {
         self.extend_deadline();
         loop {
             match self.perform(operation).await {
-                Outcome::Ok(value) => return Ok(Ok(value)),
-                Outcome::Mismatch { found } => {
-                    return Ok(Err(mismatch::error_code(found.as_ref())));
-                }
-                Outcome::Fail(why) => return Ok(Err(why)),
                 Outcome::Info(why) if !self.wait_for_retry().await => {
                     return Err(never_succeeded_error(operation, &why));
                 }
                 Outcome::Info(_) => {}
+                definite => return Ok(definite),
             }
         }
     }
@@ -526,6 +527,8 @@ mod tests {
         reads_nil: bool,
         /// The number of compare-and-sets to reject, and the error.
         cas_rejections: (u32, &'static str),
+        /// The outcome of every compare-and-set.
+        cas_outcome: Option<Outcome>,
         /// The errors with which reads of absent keys fail, in turn.
         absent_errors: Vec<&'static str>,
     }
@@ -541,6 +544,9 @@ mod tests {
                     return Outcome::Fail(error.into());
                 }
                 ("read" | "get", _) => return Outcome::Ok(found),
+                ("cas", _) if self.cas_outcome.is_some() => {
+                    return self.cas_outcome.clone().unwrap();
+                }
                 ("cas", _) if self.cas_rejections.0 > 0 => {
                     self.cas_rejections.0 -= 1;
                     return Outcome::Fail(self.cas_rejections.1.into());
@@ -627,6 +633,18 @@ mod tests {
         )
         .await;
         assert_eq!(skips_comparison, Ok(()), "a bug in the store is left for the run to find");
+    }
+
+    #[tokio::test]
+    async fn a_cas_that_never_matches_is_a_mistake_in_the_client() {
+        let result = |found| {
+            let cas_outcome = Some(Outcome::Mismatch { found });
+            smoke_test_result("register", MockClient { cas_outcome, ..MockClient::default() })
+        };
+        let results: [_; 2] = tokio::join!(result(None), result(Some(Value::Int(7)))).into();
+        for result in results {
+            assert!(result.unwrap_err().contains("is always a mismatch"));
+        }
     }
 
     #[tokio::test]
