@@ -26,6 +26,7 @@ pub mod migrate { pub use crate::migrate::*; }
 pub mod notes { pub use crate::notes::*; }
 pub mod operation {
     pub mod entry { pub use crate::operation::entry::*; }
+    pub mod error_code { pub use crate::operation::error_code::*; }
     pub mod functions { pub use crate::operation::functions::*; }
     pub mod statistics { pub use crate::operation::statistics::*; }
     pub mod transaction { pub use crate::operation::transaction::*; }

@@ -12,14 +12,11 @@ use rashomon_checker::history::Value;
 use rashomon_checker::internal::history::mismatch;
 use rashomon_nemesis::Node;
 
+use crate::operation::error_code::ErrorCode;
 use crate::operation::{Answer, Outcome};
 
 /// Delay before trying the next node, to avoid flooding the cluster during an election.
 pub const RETRY_DELAY: Duration = Duration::from_millis(50);
-
-/// The error text of a request that was not sent, because the node accepted no connection. A reason
-/// may follow it.
-pub const NO_CONNECTION: &str = "no connection";
 
 /// The result of sending an operation to one node. The checker trusts it, so a wrong variant causes a
 /// false violation. Only [`Unsure`](Self::Unsure) is always correct.
@@ -123,8 +120,7 @@ impl RetryState {
     /// Decides the next action after `attempt`. `left` is the time remaining until the operation
     /// times out.
     pub fn after(&mut self, attempt: Attempt, left: Duration) -> Next {
-        let has_responded =
-            matches!(&attempt, Attempt::Elsewhere { why, .. } if !why.starts_with(NO_CONNECTION));
+        let has_responded = matches!(&attempt, Attempt::Elsewhere { why, .. } if !ErrorCode::NoConnection.matches(why));
         let reason = match attempt {
             Attempt::Done(value) => return self.finish_with_outcome(Outcome::Ok(value)),
             Attempt::Mismatch { found } if self.indeterminate_error.is_none() => {
@@ -188,7 +184,7 @@ mod tests {
         for (attempt, is_retried) in [
             (elsewhere(Some(Node(3)), "not the leader"), true),
             (elsewhere(None, "not the leader"), true),
-            (elsewhere(None, NO_CONNECTION), false),
+            (elsewhere(None, ErrorCode::NoConnection.as_str()), false),
             (elsewhere(None, "no connection: handshake failed"), false),
             (Attempt::Unsure("connection lost".into()), false),
         ] {

@@ -97,11 +97,10 @@ impl Explanation {
         let formatter = SentenceBuilder { explanation: self };
         match self.cause {
             Cause::ValueFromNowhere | Cause::ValueFromTheFuture | Cause::ReadOfFailedWrite => {
-                let rest = self.sentence().strip_prefix(&formatter.describe_violation());
                 format!(
                     "{}, but the key could not have held that value at that point.{}",
                     formatter.describe_failing_operation(),
-                    rest.unwrap_or_default()
+                    formatter.describe_expected_results(true)
                 )
             }
             _ => self.sentence().to_owned(),

@@ -19,6 +19,9 @@ use crate::verifier::transactions::Contradiction;
 pub(super) const CONVERSION_ADVICE: &str =
     "convert the log to one flat record per operation, as the jq recipes in docs/history.md do";
 
+const NAMED_CLIENT: &str = "is a string, but client processes must be numbers; use --map \
+    process=process to assign a number to each name, or give each whole operation its `call` time";
+
 /// An error that prevented a history from being checked.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -35,11 +38,7 @@ pub enum CheckError {
         error: Box<EvaluationError>,
     },
     /// An operation's `process` field is a string, but clients must be identified by numbers.
-    #[error(
-        "{file}:{line}: process {name} is a string, but client processes must be numbers; \
-         use --map process=process to assign a number to each name, or give each whole operation its \
-         `call` time"
-    )]
+    #[error("{file}:{line}: process {name} {NAMED_CLIENT}")]
     NamedClient {
         /// The name of the history file.
         file: String,
@@ -117,12 +116,11 @@ pub enum CheckError {
 
 /// Returns the message of `error`, with records in place of lines.
 fn reworded(error: &CheckError) -> String {
-    let message = in_records(&error.to_string());
     match error {
-        CheckError::NamedClient { line, .. } => {
-            message.replacen(&format!(":{line}: "), &format!(": record {line}: "), 1)
+        CheckError::NamedClient { file, line, name } => {
+            format!("{file}: record {line}: process {name} {NAMED_CLIENT}")
         }
-        _ => message,
+        _ => in_records(&error.to_string()),
     }
 }
 

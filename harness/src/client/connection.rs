@@ -78,11 +78,6 @@ pub trait Connection: Send {
     }
 }
 
-/// The error of an attempt at an embedded node that is not running.
-pub(crate) const NODE_DOWN: &str = "the node is down";
-/// The start of the error of a conditional write that was not sent, because its read failed.
-pub const NO_VERSION: &str = "the version could not be read";
-
 /// The place where a session's state lives, such as a log position or a causal token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SessionKind {

@@ -23,6 +23,7 @@ use rashomon_nemesis::Node;
 use tokio::time::Instant;
 
 use crate::events::final_readers::FINAL_READERS;
+use crate::operation::error_code::ErrorCode;
 use crate::plan::Plan;
 use crate::results::obstacle::Obstacle;
 use crate::retry::Attempt;
@@ -35,12 +36,6 @@ use connection::Connection;
 use leader_claims::LeaderClaims;
 use retrying::{RetryingClient, SessionUse};
 use status::{NotServing, StatusResult};
-
-/// The error text of an operation that timed out.
-pub const TIMEOUT: &str = "timeout";
-
-/// Start of the error of an update whose response may be a success, but looks unlike the others.
-pub const UNUSUAL_RESPONSE: &str = "an unusual response";
 
 /// Timeout of an administrative action.
 pub(crate) const ADMIN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -439,7 +434,9 @@ impl ClusterHandle {
             statuses.insert(node, status);
         }
         for endpoint in endpoints.iter() {
-            statuses.entry(endpoint.node).or_insert_with(|| Err(NotServing::silent(TIMEOUT)));
+            statuses
+                .entry(endpoint.node)
+                .or_insert_with(|| Err(NotServing::silent(ErrorCode::Timeout.as_str())));
         }
         statuses
     }

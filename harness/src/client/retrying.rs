@@ -11,15 +11,15 @@ use rashomon_checker::internal::transactions::level::Order;
 use rashomon_nemesis::Node;
 use tokio::time::Instant;
 
-use super::connection::{Connection, NO_VERSION, NODE_DOWN, SessionKind};
-use super::{
-    ClusterHandle, Endpoint, TIMEOUT, endpoint_or_next, highest_node_number, unchecked_refusal,
-};
+use super::connection::{Connection, SessionKind};
+use super::{ClusterHandle, Endpoint, endpoint_or_next, highest_node_number, unchecked_refusal};
+use crate::operation::error_code::ErrorCode;
 use crate::operation::{Answer, Operation, Outcome};
 use crate::plan::Plan;
-use crate::retry::{Attempt, NO_CONNECTION, Next, RETRY_DELAY, RetryState};
+use crate::retry::{Attempt, Next, RETRY_DELAY, RetryState};
 use crate::system::client_state::ClientProblem;
 use crate::system::client_state::ProblemEffect;
+use crate::system::client_state::ProblemKind;
 use crate::system::client_state::SessionId;
 use crate::system::{BoxFuture, Client};
 
@@ -140,8 +140,8 @@ impl RetryingClient {
             SessionUse::Position => "the order of fetches was not tested across sessions",
             _ => "session guarantees were not tested across sessions",
         };
-        let what = "a client reconnected, restarted or changed nodes, and so changed its session";
-        ClientProblem { what, detail: detail.into(), effect: ProblemEffect::Harmless }
+        let kind = ProblemKind::ChangedSession;
+        ClientProblem { kind, detail: detail.into(), effect: ProblemEffect::Harmless }
     }
 
     async fn perform_with_retries(&mut self, operation: &Operation) -> Answer {
@@ -187,7 +187,7 @@ impl RetryingClient {
             let before = retry.clone();
             let next = retry.after(attempt.clone(), remaining());
             if let Attempt::Unsure(why) = &attempt
-                && why != TIMEOUT
+                && !ErrorCode::Timeout.matches(why)
             {
                 node_error = Some(why.clone());
             }
@@ -208,7 +208,7 @@ impl RetryingClient {
             }
             let is_own_choice = matches!(
                 &attempt,
-                Attempt::Elsewhere { why, .. } if why == NODE_DOWN || why.starts_with(NO_VERSION)
+                Attempt::Elsewhere { why, .. } if matches!(ErrorCode::of(why), Some(ErrorCode::NodeDown | ErrorCode::NoVersion))
             );
             if is_redirect(&attempt) && !is_own_choice && self.session_follows_redirects(endpoint) {
                 required_session = None;
@@ -240,7 +240,8 @@ impl RetryingClient {
 
 /// Whether the node responded to `attempt` by sending the client to another node.
 fn is_redirect(attempt: &Attempt) -> bool {
-    matches!(attempt, Attempt::Elsewhere { why, .. } if !why.starts_with(NO_CONNECTION) && why != TIMEOUT)
+    let Attempt::Elsewhere { why, .. } = attempt else { return false };
+    !matches!(ErrorCode::of(why), Some(ErrorCode::NoConnection | ErrorCode::Timeout))
 }
 
 /// Returns the outcome of an operation whose last attempt is `attempt`.
@@ -320,9 +321,8 @@ mod tests {
 
     use super::super::{DatabaseApi, Endpoints, SharedMembership};
     use super::*;
-    use crate::client::connection::{NO_VERSION, NODE_DOWN, SessionKind};
+    use crate::client::connection::SessionKind;
     use crate::client::status::{NotServing, StatusResult};
-    use crate::retry::NO_CONNECTION;
     use crate::system::SystemError;
 
     /// A store that is never asked for anything, because the tests supply the connection.
@@ -409,8 +409,8 @@ mod tests {
             let mut rng = ChaCha8Rng::seed_from_u64(seed);
             let respond = move |node: Node| match rng.random_range(0..6) {
                 0 => elsewhere(Some(node.0 % 3 + 1), "not the leader"),
-                1 => elsewhere(None, NO_CONNECTION),
-                2 => Attempt::Unsure(TIMEOUT.into()),
+                1 => elsewhere(None, ErrorCode::NoConnection.as_str()),
+                2 => Attempt::Unsure(ErrorCode::Timeout.into()),
                 _ => Attempt::Done(Value::Nil),
             };
             let used = Arc::<Mutex<Vec<_>>>::default();
@@ -474,7 +474,7 @@ mod tests {
                     return Attempt::Done(Value::Nil);
                 }
                 tokio::time::sleep(allowed).await;
-                Attempt::Unsure(TIMEOUT.into())
+                Attempt::Unsure(ErrorCode::Timeout.into())
             })
         }
     }
@@ -503,9 +503,9 @@ mod tests {
         let (detour, one_session) = ("-2222222222-2", "1111111111111");
         for (has_state, session_use, rejection, expected) in [
             (true, Position, elsewhere(Some(2), "not the leader"), detour),
-            (true, Guarantee, elsewhere(None, NO_CONNECTION), detour),
+            (true, Guarantee, elsewhere(None, ErrorCode::NoConnection.as_str()), detour),
             (true, Unused, elsewhere(Some(2), "not the leader"), "0000000000000"),
-            (false, Guarantee, elsewhere(None, NO_CONNECTION), detour),
+            (false, Guarantee, elsewhere(None, ErrorCode::NoConnection.as_str()), detour),
             (false, Guarantee, elsewhere(Some(2), "307"), one_session),
             (false, Position, elsewhere(Some(2), "307"), "0000000000000"),
         ] {
@@ -555,11 +555,11 @@ mod tests {
         let program: fn(_) -> _ = |position| SessionKind::Program { position, restarts: 0 };
         for kind in [program, SessionKind::Numbered, |_| SessionKind::AtNode] {
             for error in [
-                NO_CONNECTION,
+                ErrorCode::NoConnection.as_str(),
                 "no connection: the handshake failed",
-                TIMEOUT,
-                NODE_DOWN,
-                NO_VERSION,
+                ErrorCode::Timeout.as_str(),
+                ErrorCode::NodeDown.as_str(),
+                ErrorCode::NoVersion.as_str(),
             ] {
                 let mut client = client(Follower(kind, error), SessionUse::Guarantee, false);
                 let first = client.next_session();

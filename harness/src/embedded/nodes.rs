@@ -19,10 +19,11 @@ use super::runtime::{Message, NodeRuntime};
 use super::session::Session;
 use super::threads::Resources;
 use super::{Embedded, lock};
-use crate::client::connection::{Connection, NODE_DOWN, SessionKind};
+use crate::client::connection::{Connection, SessionKind};
 use crate::client::status::{NotServing, StatusResult};
-use crate::client::{DatabaseApi, Endpoint, Endpoints, NodeStatus, TIMEOUT};
+use crate::client::{DatabaseApi, Endpoint, Endpoints, NodeStatus};
 use crate::operation::Operation;
+use crate::operation::error_code::ErrorCode;
 use crate::retry::Attempt;
 use crate::system::{BoxFuture, SystemError};
 
@@ -203,7 +204,7 @@ impl<E: Embedded> DatabaseApi for Api<E> {
         _endpoints: &'a Endpoints,
     ) -> BoxFuture<'a, Result<String, String>> {
         Box::pin(async move {
-            let target = self.nodes.target(at.node).ok_or(NODE_DOWN)?;
+            let target = self.nodes.target(at.node).ok_or(ErrorCode::NodeDown)?;
             Call::start(target, action, at.node).result().await.map(|()| "done".into())
         })
     }
@@ -243,7 +244,7 @@ impl<E: Embedded> Connection for ClientConnection<E> {
     ) -> BoxFuture<'a, Attempt> {
         Box::pin(async move {
             let Some(target) = self.nodes.target(endpoint.node) else {
-                return Attempt::Elsewhere { leader: None, why: NODE_DOWN.into() };
+                return Attempt::Elsewhere { leader: None, why: ErrorCode::NodeDown.into() };
             };
             let request = operation.clone();
             let session = self.session.clone();
@@ -261,7 +262,7 @@ impl<E: Embedded> Connection for ClientConnection<E> {
                     attempt
                 }
                 Ok(None) => Attempt::Unsure("the node was killed, or panicked".into()),
-                Err(_) => Attempt::Unsure(TIMEOUT.into()),
+                Err(_) => Attempt::Unsure(ErrorCode::Timeout.into()),
             }
         })
     }

@@ -6,10 +6,10 @@ use serde::{Deserialize, Serialize};
 use super::violation::{Violation, crash_key};
 use crate::logs::fatal::Fatal;
 use crate::logs::{errors, templates};
+use crate::workload::commands::check_kind::CheckKind;
 use crate::workload::commands::executions::Executions;
-use crate::workload::commands::test_output::{FAILED_TEST, names_test};
+use crate::workload::commands::names_property;
 use crate::workload::commands::test_results::message::message_template;
-use crate::workload::commands::{FAILED_COMMAND, names_property};
 
 /// Number of lines at the end of the output that the log of a campaign or hunt keeps.
 const KEPT_LINES: usize = 20;
@@ -61,7 +61,7 @@ impl Violation {
         let check = self.check.get_or_insert_default();
         check.command = Some(command.to_owned());
         check.test = test.map(str::to_owned);
-        if cause.starts_with(FAILED_COMMAND)
+        if CheckKind::of(cause) == Some(CheckKind::Command)
             && let Some(fatal) = Fatal::find(&output.join("\n")).filter(is_own)
         {
             check.fatal = [fatal.line].into_iter().chain(fatal.frames).take(2).collect();
@@ -75,7 +75,7 @@ impl Violation {
     /// Returns the [key](crash_key) of the error with which a command failed, if that error is
     /// distinctive or its place is known.
     pub(super) fn command_key(&self) -> Option<String> {
-        let text = self.signature.cause.strip_prefix(FAILED_COMMAND)?;
+        let text = CheckKind::Command.subject(&self.signature.cause)?;
         let check = self.check.as_ref()?;
         let command = check.command.as_deref()?;
         let mut message = text;
@@ -100,18 +100,19 @@ impl Violation {
     /// campaigns and files of known issues may have only that name for a failure.
     pub(crate) fn suite_name(&self) -> Option<String> {
         let cause = &self.signature.cause;
-        let is_command = cause.starts_with(FAILED_COMMAND);
-        match self.check.as_ref().and_then(|check| check.command.as_ref()) {
-            Some(command) if is_command || names_test(cause) => {
-                Some(format!("{FAILED_COMMAND}{command}"))
+        let command = self.check.as_ref().and_then(|check| check.command.as_ref());
+        match (CheckKind::of(cause)?, command) {
+            (CheckKind::Command | CheckKind::Test, Some(command)) => {
+                Some(CheckKind::Command.name(command))
             }
-            _ => is_command.then(|| cause.clone()),
+            (CheckKind::Command, None) => Some(cause.clone()),
+            _ => None,
         }
     }
 
     /// Returns the name that stands for every failure of this violation's test, whatever its message.
     pub(super) fn test_name(&self) -> Option<String> {
-        Some(format!("{FAILED_TEST}{}", self.check.as_ref()?.test.as_ref()?))
+        Some(CheckKind::Test.name(self.check.as_ref()?.test.as_ref()?))
     }
 
     /// Returns whether this violation and `other`, from another campaign, are one failure of a check.

@@ -15,6 +15,7 @@
 //! `[["r", "x0", null], ["append", "x1", 7]]`. Its result is the same list with what the reads saw.
 
 pub(crate) mod entry;
+pub(crate) mod error_code;
 pub(crate) mod functions;
 pub(crate) mod statistics;
 pub(crate) mod transaction;

@@ -9,6 +9,9 @@ pub enum Obstacle {
     /// A node does not serve requests.
     #[default]
     Unavailable,
+    /// A node has failed, or has not passed its health check. The lines after the first of the
+    /// description quote its output.
+    Unhealthy,
     /// A node has exited. The lines after the first of the description quote its log.
     Exited(ProcessExit),
     /// The nodes serve, but differ in their data.
@@ -27,7 +30,7 @@ impl Obstacle {
     /// Returns the name of the finding about a recovery that has failed for this reason.
     pub(crate) fn finding_name(self) -> &'static str {
         match self {
-            Obstacle::Unavailable | Obstacle::Exited(_) => "node-unavailable",
+            Obstacle::Unavailable | Obstacle::Unhealthy | Obstacle::Exited(_) => "node-unavailable",
             Obstacle::Disagreement => "nodes-disagree",
             Obstacle::NoLeader => "no-leader",
             Obstacle::Membership => "membership-stuck",

@@ -16,6 +16,7 @@ use crate::operation::entry::nanoseconds;
 use crate::plan::Plan;
 use crate::results::remarks::Remarks;
 use crate::run::history_file::retraction::Retraction;
+use crate::system::client_state::ProblemKind;
 use crate::system::client_state::{ClientProblem, ProblemEffect};
 use crate::text::figures::many;
 
@@ -32,8 +33,8 @@ pub(super) struct ClientProblems {
 #[derive(Debug)]
 struct State {
     /// The first problem of each kind, and the number of such problems.
-    counts: BTreeMap<&'static str, (ClientProblem, usize)>,
-    findings: BTreeMap<&'static str, Finding>,
+    counts: BTreeMap<ProblemKind, (ClientProblem, usize)>,
+    findings: BTreeMap<ProblemKind, Finding>,
     retraction: Retraction,
     /// Each client's first damaged value that has not been discarded, and its time.
     damaged: BTreeMap<u64, (Instant, Finding)>,
@@ -63,22 +64,22 @@ impl ClientProblems {
     pub(super) fn add(&self, client: &Worker, problems: Vec<ClientProblem>, has_failed: bool) {
         for problem in problems {
             let state = &mut *self.state();
-            let ClientProblem { what, detail, effect } = &problem;
+            let ClientProblem { kind, detail, effect } = &problem;
             let undecided = |consequence: &str, name: &str| {
-                Finding::new(FindingKind::Undecided, format!("{what}, {consequence}")).named(name)
+                Finding::new(FindingKind::Undecided, format!("{kind}, {consequence}")).named(name)
             };
             match *effect {
                 ProblemEffect::Harmless => {}
                 ProblemEffect::Inconclusive => {
                     let finding = undecided("so some results were not checked", "client-problem");
-                    state.findings.insert(what, finding);
+                    state.findings.insert(*kind, finding);
                     if has_failed && client.process() >= FINAL_READERS {
-                        state.final_read_obstacle = Some(format!("{what}: {detail}"));
+                        state.final_read_obstacle = Some(format!("{kind}: {detail}"));
                     }
                 }
                 ProblemEffect::DiscardsOutcomesSince(since) => {
                     let finding = undecided("so its results were discarded", DISCARDED_OUTCOMES);
-                    state.findings.insert(what, finding);
+                    state.findings.insert(*kind, finding);
                     let start = nanoseconds(since.saturating_duration_since(self.began));
                     state
                         .retraction
@@ -89,7 +90,7 @@ impl ClientProblems {
                     }
                 }
             }
-            state.counts.entry(problem.what).or_insert((problem, 0)).1 += 1;
+            state.counts.entry(problem.kind).or_insert((problem, 0)).1 += 1;
         }
     }
 
@@ -118,8 +119,8 @@ impl ClientProblems {
             return;
         };
         let warnings = counts.values().map(|(first, count)| {
-            let text = format!("{} ({}): {}", first.what, many(*count, "time"), first.detail);
-            Note::setup(first.what, text)
+            let text = format!("{} ({}): {}", first.kind, many(*count, "time"), first.detail);
+            Note::setup(&first.kind.to_string(), text)
         });
         // The remarks do not affect the verdict, so a full disk may lose them.
         let _ = Remarks::of_notes(warnings).add_to(&RunDir::open(directory));

@@ -1,9 +1,5 @@
 //! The failures of TLS connections, which exist with and without the feature `tls`.
 
-/// The start of the reason for a failure that retrying does not cure, such as a rejected
-/// certificate.
-pub(crate) const FAILED: &str = "TLS failed";
-
 /// The reason why a request over TLS has no response.
 #[derive(Debug, thiserror::Error)]
 #[cfg_attr(not(feature = "tls"), allow(dead_code))]

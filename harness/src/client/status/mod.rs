@@ -5,6 +5,7 @@ use std::fmt;
 use std::time::Duration;
 
 use super::NodeStatus;
+use crate::operation::error_code::ErrorCode;
 use crate::run_files::redaction;
 
 /// Maximum number of characters of an error or a response that a reason quotes.
@@ -81,7 +82,7 @@ pub async fn answer_within<T, E: Error>(
     query: impl Future<Output = Result<T, E>>,
 ) -> Result<T, NotServing> {
     let answer = tokio::time::timeout(timeout, query).await;
-    Ok(answer.map_err(|_| NotServing::silent(super::TIMEOUT))??)
+    Ok(answer.map_err(|_| NotServing::silent(ErrorCode::Timeout.as_str()))??)
 }
 
 #[cfg(test)]

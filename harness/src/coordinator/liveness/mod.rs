@@ -23,12 +23,12 @@ use super::faults::failovers::{Failovers, Obligation};
 use super::faults::pacing::longest_failover;
 use super::machine::Run;
 use super::recovery::PhaseEvent;
-use crate::client::UNUSUAL_RESPONSE;
 use crate::events::failover::Failover;
 use crate::events::fault_log;
 use crate::notes::note::Note;
 use crate::operation::Answer;
 use crate::operation::entry::nanoseconds;
+use crate::operation::error_code::ErrorCode;
 use crate::plan::Plan;
 use crate::results::recovery::MAJORITY_STALLED;
 use crate::run_files::redaction::redact;
@@ -322,7 +322,7 @@ impl Run {
         let Some(liveness) = &mut self.liveness else { return };
         let last_error = liveness.demand.take().and_then(|demand| demand.last_error);
         let may_have_served =
-            last_error.as_ref().is_some_and(|(_, error)| error.starts_with(UNUSUAL_RESPONSE));
+            last_error.as_ref().is_some_and(|(_, error)| ErrorCode::UnusualResponse.matches(error));
         let mut finding = match (obligation, liveness.claims.minority_advice()) {
             _ if may_have_served => {
                 let advice = "say in the store file whether its unusual response is `ok` or `fail`";

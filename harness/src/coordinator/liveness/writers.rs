@@ -6,12 +6,12 @@ use std::time::Duration;
 use rashomon_checker::history::Value;
 use rashomon_nemesis::Node;
 
-use crate::client::TIMEOUT;
 use crate::coordinator::clients::Clients;
 use crate::coordinator::effects::Effect;
 use crate::coordinator::liveness::updates;
 use crate::coordinator::machine::EffectQueue;
 use crate::operation::entry::nanoseconds;
+use crate::operation::error_code::ErrorCode;
 use crate::operation::{Answer, Operation, Outcome};
 
 /// Delay before a rejected write is sent again.
@@ -94,7 +94,7 @@ impl Writers {
             None => self.last_answered = Some(answer.node),
         }
         // A rejection may mean that earlier writes, which timed out, have filled the queue.
-        if is_enqueue && answer.outcome != Outcome::Info(TIMEOUT.into()) {
+        if is_enqueue && answer.outcome != Outcome::Info(ErrorCode::Timeout.into()) {
             writer.activity = Activity::Draining;
             out.push(Effect::Invoke { client, operation: Operation::keyless("drain", Value::Nil) });
         }

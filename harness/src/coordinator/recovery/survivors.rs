@@ -150,10 +150,8 @@ impl Run {
 
     /// Ends the recovery with the cluster's reason, if that is lost data or quotes a node's log.
     pub(super) fn on_reason_for_failed_read(&mut self, settled: Result<(), Unsettled>) {
-        // A failed health check also quotes its output.
         if let Err(unsettled) = settled
-            && (!matches!(unsettled.kind, Obstacle::Unavailable | Obstacle::Disagreement)
-                || unsettled.why.lines().count() > 1)
+            && !matches!(unsettled.kind, Obstacle::Unavailable | Obstacle::Disagreement)
         {
             self.recovery_state().missing = Some(unsettled);
         }

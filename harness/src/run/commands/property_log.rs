@@ -8,11 +8,12 @@ use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 
 use crate::operation::entry::nanoseconds;
 use crate::text::figures::at_time;
+use crate::workload::commands::LOG_FILE;
 use crate::workload::commands::assertion::{Assertion, Message};
+use crate::workload::commands::check_kind::CheckKind;
 use crate::workload::commands::output::Output;
 use crate::workload::commands::properties::{Failure, Properties, PropertyKind};
 use crate::workload::commands::test_results::TestResults;
-use crate::workload::commands::{FAILED_COMMAND, LOG_FILE};
 
 /// Number of lines of a command's output that a finding quotes.
 const QUOTED_LINES: usize = 12;
@@ -306,7 +307,7 @@ impl PropertyLog {
             // The listed failures may all be known issues, which must not cover the others.
             let message =
                 format!("there are over {MAX_FAILURES} different failures; see {LOG_FILE}");
-            let name = format!("{FAILED_COMMAND}further failures");
+            let name = CheckKind::Command.name("further failures");
             return self.add_once(Finding::new(FindingKind::Invariant, message).named(name));
         }
         let sentence = self.describe_failure(&failure, source, exit);

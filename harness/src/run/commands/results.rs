@@ -17,11 +17,10 @@ use super::outage_window::OutageWindow;
 use super::property_log::{PropertyLog, ReportedFailure, quote};
 use crate::system::command_environment::Excuse;
 use crate::text::figures::many;
-use crate::workload::commands::FAILED_COMMAND;
+use crate::workload::commands::check_kind::CheckKind;
 use crate::workload::commands::executions::ExecutionOutcome;
 use crate::workload::commands::outages::{Coverage, Outages, SUGGESTION, looks_like_outage};
 use crate::workload::commands::output::{Output, shortened};
-use crate::workload::commands::test_output::FAILED_TEST;
 use crate::workload::commands::test_results::earlier::UsualMessages;
 use crate::workload::commands::test_results::junit::JunitFiles;
 use crate::workload::commands::test_results::message::message_template;
@@ -469,14 +468,14 @@ impl CommandResults {
     fn identity(&self, failure: &TestFailure, command: &ExitedCommand<'_>) -> String {
         let template = message_template(&failure.message);
         let what = match &failure.name {
-            Some(test) if template.is_empty() => return format!("{FAILED_TEST}{test}"),
-            Some(test) => return format!("{FAILED_TEST}{test}: {template}"),
+            Some(test) if template.is_empty() => return CheckKind::Test.name(test),
+            Some(test) => return CheckKind::Test.name(format_args!("{test}: {template}")),
             None if template.is_empty() => command.exit,
             None => &template,
         };
         match self.has_named_commands {
-            true => format!("{FAILED_COMMAND}{}: {what}", command.name),
-            false => format!("{FAILED_COMMAND}{what}"),
+            true => CheckKind::Command.name(format_args!("{}: {what}", command.name)),
+            false => CheckKind::Command.name(what),
         }
     }
 

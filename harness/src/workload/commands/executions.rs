@@ -11,11 +11,12 @@ use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 use serde::{Deserialize, Serialize};
 
 use super::output::{Output, shortened};
-use super::test_output::{FAILED_TEST, lines_by_test};
+use super::test_output::lines_by_test;
 use super::test_results::{FailedTest, TestFailure, TestResults};
 use crate::directory::run_dir::RunDir;
 use crate::operation::entry::nanoseconds;
 use crate::run_files::redaction::redact;
+use crate::workload::commands::check_kind::CheckKind;
 
 /// Number of executions that are kept of the start of a run, and again of its end.
 const KEPT_AT_EACH_END: usize = 5_000;
@@ -218,7 +219,7 @@ impl ExecutionLog {
             failed.is_empty() && TestFailure::of_command(&ended.output.whole_text()).len() == 1;
         let violation = |name: &String| {
             let tests = failed.iter().map(|test| &*test.name);
-            let rest = name.strip_prefix(FAILED_TEST).unwrap_or_default();
+            let rest = CheckKind::Test.subject(name).unwrap_or_default();
             let test = tests.filter(|test| rest.starts_with(test)).max_by_key(|test| test.len());
             let own_lines = match test {
                 Some(test) => by_test.get(test).map_or(&[][..], Vec::as_slice),

@@ -17,6 +17,7 @@
 
 pub(crate) mod assertion;
 pub(crate) mod assertion_stream;
+pub(crate) mod check_kind;
 pub mod executions;
 pub(crate) mod operations;
 pub mod outages;
@@ -40,6 +41,7 @@ use crate::run_files::inputs::project::has_source_extension;
 use crate::run_files::inputs::saving::{MAX_FILES, files_below};
 use crate::workload::custom::Custom;
 use crate::workload::name::WorkloadName;
+use check_kind::CheckKind;
 use template::{TestCommand, read_template};
 
 /// The name of the workload that the command line or a store file's `commands` gives.
@@ -49,14 +51,9 @@ pub const LOG_FILE: &str = "commands.log";
 /// Default time that a command may take while no fault is active.
 pub(crate) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
 
-const FAILED_ASSERTION: &str = "failed assertion: ";
-pub(crate) const FAILED_COMMAND: &str = "failed command: ";
-
 /// Returns whether `name` is the name of a finding about an assertion, a command or a test.
 pub fn names_property(name: &str) -> bool {
-    name.starts_with(FAILED_ASSERTION)
-        || name.starts_with(FAILED_COMMAND)
-        || test_output::names_test(name)
+    CheckKind::of(name).is_some()
 }
 
 /// The commands of a workload.

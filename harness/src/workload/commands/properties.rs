@@ -9,10 +9,10 @@ use rashomon_checker::internal::common::sort;
 use serde::{Deserialize, Serialize};
 
 use super::test_results::TestResults;
-use super::{FAILED_ASSERTION, FAILED_COMMAND};
 use crate::directory::run_dir::RunDir;
 use crate::operation::statistics::FunctionSummary;
 use crate::text::figures::{count, many};
+use crate::workload::commands::check_kind::CheckKind;
 
 /// Maximum number of properties in one run.
 pub(crate) const MAX_PROPERTIES: usize = 10_000;
@@ -179,7 +179,8 @@ impl Property {
     /// Returns the name of the finding that a violation of this property gives.
     pub fn finding_name(&self) -> String {
         let is_command = self.kind == PropertyKind::Command;
-        format!("{}{}", if is_command { FAILED_COMMAND } else { FAILED_ASSERTION }, self.name)
+        let kind = if is_command { CheckKind::Command } else { CheckKind::Assertion };
+        kind.name(&self.name)
     }
 
     /// Describes the counts, as in `12 passed, 1 interrupted`.

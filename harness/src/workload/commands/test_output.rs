@@ -10,13 +10,6 @@ use regex::Regex;
 
 use super::test_results::FailedTest;
 
-pub(crate) const FAILED_TEST: &str = "failed test: ";
-
-/// Returns whether `name` is the name of a finding about a test.
-pub(crate) fn names_test(name: &str) -> bool {
-    name.starts_with(FAILED_TEST)
-}
-
 /// Matches a line with which a runner begins a test, reports one that did not fail, or sums up.
 static OTHER_TEST: LazyLock<Regex> = LazyLock::new(|| {
     let pattern = concat!(

@@ -15,11 +15,10 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use rashomon_checker::history::Value;
 use rashomon_harness::embedded::Attempt;
-use rashomon_harness::internal::client::TIMEOUT;
 use rashomon_harness::internal::client::connection::SessionKind;
+use rashomon_harness::internal::operation::error_code::ErrorCode;
 use rashomon_harness::internal::operation::functions::field;
 use rashomon_harness::internal::operation::transaction::Step;
-use rashomon_harness::internal::retry::NO_CONNECTION;
 use rashomon_harness::internal::run_files::transcript;
 use rashomon_harness::internal::system::client_state::SessionId;
 use rashomon_harness::internal::workload::transactions::bank::ACCOUNTS;
@@ -179,8 +178,7 @@ pub(crate) fn describe(error: &(dyn std::error::Error + 'static), message: Strin
         ("requires a valid client certificate", "set `certificate` and `key` in `[tls]`"),
     ];
     let refusal = refusals.iter().find(|(text, _)| message.contains(text));
-    let refusal = refusal
-        .map(|(_, why)| format!("{}: {why} ({message})", crate::client::tls_failure::FAILED));
+    let refusal = refusal.map(|(_, why)| ErrorCode::Tls.because(format_args!("{why} ({message})")));
     refusal.or_else(|| crate::client::tls::explain(error)).unwrap_or(message)
 }
 
@@ -279,7 +277,7 @@ impl<S: Session> SqlClient<S> {
             None => {}
         }
         let reason = self.connection_error.as_ref().map(|why| format!(": {why}"));
-        Err(NO_CONNECTION.to_owned() + &reason.unwrap_or_default())
+        Err(String::from(ErrorCode::NoConnection) + &reason.unwrap_or_default())
     }
 
     /// Whether the connection is open.
@@ -319,7 +317,9 @@ impl<S: Session> SqlClient<S> {
             Ok(attempt) => attempt,
             // A timeout is indeterminate only during the commit. Before that, the operation fails:
             // the connection is dropped below, which makes the server roll back the transaction.
-            Err(_) if self.stage == TransactionStage::Committing => Attempt::Unsure(TIMEOUT.into()),
+            Err(_) if self.stage == TransactionStage::Committing => {
+                Attempt::Unsure(ErrorCode::Timeout.into())
+            }
             Err(_) => Attempt::Refused("timeout before the commit".into()),
         };
         self.has_committed = matches!(attempt, Attempt::Done(_));

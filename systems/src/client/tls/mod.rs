@@ -13,6 +13,7 @@ mod http;
 mod sql;
 mod verifier;
 
+use rashomon_harness::internal::operation::error_code::ErrorCode;
 use std::error::Error;
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
@@ -30,7 +31,6 @@ use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-use crate::client::tls_failure::FAILED;
 pub(crate) use authority::Authority;
 pub(crate) use http::HttpsClient;
 use verifier::Verifier;
@@ -196,9 +196,9 @@ pub(crate) fn explain(error: &(dyn Error + 'static)) -> Option<String> {
             | AlertDescription::UnsupportedCertificate,
         ) => "the node requires a valid client certificate: check `certificate` in `[tls]`",
         rustls::Error::InvalidMessage(_) => "the node does not speak TLS on this port",
-        _ => return Some(format!("{FAILED}: {error}")),
+        _ => return Some(ErrorCode::Tls.because(error)),
     };
-    Some(format!("{FAILED}: {advice} ({error})"))
+    Some(ErrorCode::Tls.because(format_args!("{advice} ({error})")))
 }
 
 /// A TLS connection. Many servers close one without `close_notify`, which is therefore an ordinary

@@ -11,6 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use rashomon_harness::internal::client::Endpoint;
+use rashomon_harness::internal::results::obstacle::Obstacle;
 use rashomon_harness::system::Unsettled;
 use rashomon_nemesis::Node;
 use rashomon_nemesis::internal::inject::hosts::confinement::Confinement;
@@ -290,11 +291,12 @@ impl ManagedCluster {
             | &monitor.nodes_affected_by(FaultCondition::DamagedFiles);
         let required = &self.health.state().required_at_end() - &excused;
         self.start_health_checks(|node| required.contains(&node));
-        let unsettled = |node: Node, why: String| {
-            Err(monitor.explain(&[node].into(), Unsettled { why, ..Unsettled::default() }))
+        let unsettled = |node: Node, kind: Obstacle, why: String| {
+            Err(monitor.explain(&[node].into(), Unsettled { kind, why, state: 0 }))
         };
         if let Some(RestartLoop { node, .. }) = monitor.restart_loops().into_iter().next() {
-            return unsettled(node, format!("{node} has not stayed up since its last restart"));
+            let why = format!("{node} has not stayed up since its last restart");
+            return unsettled(node, Obstacle::Unavailable, why);
         }
         let processes = self.checkable_processes();
         for node in required.into_iter().filter(|node| !monitor.has_completed(*node)) {
@@ -310,9 +312,15 @@ impl ManagedCluster {
                 Some(Health::Pending) => {
                     format!("the health check of {node} has not finished\ncheck: {command}")
                 }
-                None => format!("{node} is not running"),
+                None => {
+                    return unsettled(
+                        node,
+                        Obstacle::Unavailable,
+                        format!("{node} is not running"),
+                    );
+                }
             };
-            return unsettled(node, why);
+            return unsettled(node, Obstacle::Unhealthy, why);
         }
         Ok(())
     }

@@ -167,10 +167,9 @@ impl ManagedCluster {
         let mut error = self.startup_failure(node, status);
         if let SystemError::NotUp { reason, .. } = &mut error {
             *reason = format!("it exited {exits} times and never stayed up; last, {reason}");
-            // That the service itself is not ready goes without saying.
-            let is_news = |text: &String| !text.starts_with(&format!("{node} "));
-            let consequence = consequence.map(|error| with_causes(error)).filter(is_news);
-            reason.extend(consequence.map(|text| format!("\n  meanwhile, {text}")));
+            if let Some(consequence) = consequence {
+                *reason += &format!("\n  meanwhile, {}", with_causes(consequence));
+            }
         }
         Some(error)
     }

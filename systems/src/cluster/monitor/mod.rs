@@ -374,7 +374,7 @@ impl Monitor {
         let is_missing_data = matches!(unsettled.kind, Obstacle::DataLost | Obstacle::ReplicaLost);
         match exit.filter(|_| !is_missing_data) {
             Some(Finding { message, details, exit, .. }) => {
-                let kind = exit.map_or(Obstacle::Unavailable, Obstacle::Exited);
+                let kind = exit.map_or(Obstacle::Unhealthy, Obstacle::Exited);
                 let why = details.iter().fold(message.clone(), |why, line| why + "\n" + line);
                 Unsettled { kind, why, ..unsettled }
             }

@@ -11,7 +11,7 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use rashomon_checker::history::Value;
 use rashomon_harness::embedded::Attempt;
-use rashomon_harness::internal::client::TIMEOUT;
+use rashomon_harness::internal::operation::error_code::ErrorCode;
 use rashomon_nemesis::Node;
 use serde_json::{Value as Json, json};
 use tokio::time::{Instant, timeout, timeout_at};
@@ -140,7 +140,7 @@ impl LongLivedWatch {
         }
         let request = call.gateway.request_to(call.endpoint, "watch", &body).body(body).send();
         let stream = timeout(call.remaining(), request).await;
-        let stream = stream.map_err(|_| Attempt::Unsure(TIMEOUT.into()))?;
+        let stream = stream.map_err(|_| Attempt::Unsure(ErrorCode::Timeout.into()))?;
         stream
             .and_then(reqwest::Response::error_for_status)
             .map_err(|error| transport_error(&error))

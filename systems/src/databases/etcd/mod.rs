@@ -35,8 +35,9 @@ use rashomon_checker::verdict::{Guarantees, Level};
 use rashomon_harness::embedded::Attempt;
 use rashomon_harness::internal::client::connection::Connection;
 use rashomon_harness::internal::client::status::StatusResult;
-use rashomon_harness::internal::client::{DatabaseApi, Endpoint, Endpoints, TIMEOUT};
+use rashomon_harness::internal::client::{DatabaseApi, Endpoint, Endpoints};
 use rashomon_harness::internal::judge::caveat::Caveat;
+use rashomon_harness::internal::operation::error_code::ErrorCode;
 use rashomon_harness::internal::run_files::inputs::Inputs;
 use rashomon_harness::internal::run_files::transcript;
 use rashomon_harness::internal::system::properties::{Hosting, Properties};
@@ -605,7 +606,7 @@ fn transport_error(error: &reqwest::Error) -> Attempt {
     if error.is_connect() {
         return Attempt::Elsewhere { leader: None, why: "no connection".into() };
     }
-    Attempt::Unsure(if error.is_timeout() { TIMEOUT.into() } else { error.to_string() })
+    Attempt::Unsure(if error.is_timeout() { ErrorCode::Timeout.into() } else { error.to_string() })
 }
 
 impl EtcdGateway {

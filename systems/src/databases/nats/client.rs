@@ -21,8 +21,9 @@ use rashomon_checker::history::Value;
 use rashomon_harness::embedded::Attempt;
 use rashomon_harness::internal::client::connection::Connection;
 use rashomon_harness::internal::client::unchecked_refusal;
-use rashomon_harness::internal::client::{Endpoint, TIMEOUT, outcome_without_response};
+use rashomon_harness::internal::client::{Endpoint, outcome_without_response};
 use rashomon_harness::internal::events::final_readers::FINAL_READERS;
+use rashomon_harness::internal::operation::error_code::ErrorCode;
 use rashomon_harness::internal::run_files::transcript;
 use rashomon_harness::operation::Operation;
 use rashomon_harness::system::BoxFuture;
@@ -117,7 +118,7 @@ impl Connection for NatsConnection {
                 }
                 Err(_) => {
                     self.client = None;
-                    TIMEOUT.into()
+                    ErrorCode::Timeout.into()
                 }
             };
             outcome_without_response(self.is_writing, why)
@@ -394,7 +395,10 @@ pub(super) async fn connect(address: SocketAddr) -> Result<Client, String> {
         ConnectOptions::new().ignore_discovered_servers().max_reconnects(1).request_timeout(None);
     let connected =
         tokio::time::timeout(CONNECT_TIMEOUT, options.connect(address.to_string())).await;
-    connected.map_err(|_| TIMEOUT)?.inspect_err(Shortage::note).map_err(|error| error.to_string())
+    connected
+        .map_err(|_| ErrorCode::Timeout)?
+        .inspect_err(Shortage::note)
+        .map_err(|error| error.to_string())
 }
 
 /// Returns the stream configuration that NATS client libraries use for a key-value bucket that

@@ -28,7 +28,8 @@ use rand_chacha::ChaCha8Rng;
 use rashomon_checker::history::Value;
 use rashomon_harness::embedded::Attempt;
 use rashomon_harness::internal::client::connection::Connection;
-use rashomon_harness::internal::client::{Endpoint, Endpoints, TIMEOUT, outcome_without_response};
+use rashomon_harness::internal::client::{Endpoint, Endpoints, outcome_without_response};
+use rashomon_harness::internal::operation::error_code::ErrorCode;
 use rashomon_harness::internal::run_files::transcript;
 use rashomon_harness::operation::Operation;
 use rashomon_harness::system::BoxFuture;
@@ -110,7 +111,7 @@ impl Connection for RabbitConnection {
             let why = match tokio::time::timeout(timeout, self.perform(endpoint, operation)).await {
                 Ok(Ok(attempt)) => return attempt,
                 Ok(Err(error)) => error.to_string(),
-                Err(_) => TIMEOUT.into(),
+                Err(_) => ErrorCode::Timeout.into(),
             };
             // Closing the connection requeues its unacknowledged messages.
             self.session = None;
@@ -201,7 +202,7 @@ async fn drain(
 }
 
 fn timeout_error() -> Error {
-    Error::ConnectionOpenError(TIMEOUT.into())
+    Error::ConnectionOpenError(ErrorCode::Timeout.into())
 }
 
 /// An open AMQP connection and its channel.

@@ -15,9 +15,9 @@ use rashomon_harness::embedded::Attempt;
 use rashomon_harness::internal::client::connection::Connection;
 use rashomon_harness::internal::client::status::{NotServing, StatusResult, answer_within};
 use rashomon_harness::internal::client::{
-    DatabaseApi, Endpoint, Endpoints, NodeStatus, TIMEOUT, outcome_without_response,
-    unchecked_refusal,
+    DatabaseApi, Endpoint, Endpoints, NodeStatus, outcome_without_response, unchecked_refusal,
 };
+use rashomon_harness::internal::operation::error_code::ErrorCode;
 use rashomon_harness::internal::run_files::transcript;
 use rashomon_harness::operation::Operation;
 use rashomon_harness::system::{BoxFuture, SystemError};
@@ -216,7 +216,7 @@ impl Connection for RedisConnection {
                         !error.code().is_some_and(|code| DEFINITE_ERROR_CODES.contains(&code));
                     error.to_string()
                 }
-                Err(_) => TIMEOUT.into(),
+                Err(_) => ErrorCode::Timeout.into(),
             };
             // Reconnect, so that a late response is not mistaken for the response to the next
             // request.

@@ -18,7 +18,8 @@ use rand::RngExt;
 use rashomon_checker::history::Value;
 use rashomon_harness::embedded::Attempt;
 use rashomon_harness::internal::client::connection::Connection;
-use rashomon_harness::internal::client::{Endpoint, TIMEOUT, outcome_without_response};
+use rashomon_harness::internal::client::{Endpoint, outcome_without_response};
+use rashomon_harness::internal::operation::error_code::ErrorCode;
 use rashomon_harness::internal::run_files::transcript;
 use rashomon_harness::operation::Operation;
 use rashomon_harness::system::BoxFuture;
@@ -75,7 +76,7 @@ impl Connection for ZooKeeperConnection {
             let why = match result {
                 Ok(Ok(attempt)) => return attempt,
                 Ok(Err(error)) => error.to_string(),
-                Err(_) => TIMEOUT.into(),
+                Err(_) => ErrorCode::Timeout.into(),
             };
             // Close the session, so that the next request does not queue behind this one.
             self.session = None;

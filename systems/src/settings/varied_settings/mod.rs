@@ -43,9 +43,9 @@ pub(crate) struct Setting {
     name: &'static str,
     values: Values,
     section: &'static str,
-    /// The first release that has the setting.
+    /// The first version of the database that has the setting.
     since: Option<Release>,
-    /// The first release that no longer has the setting.
+    /// The first version of the database that no longer has the setting.
     before: Option<Release>,
     speeds_up: bool,
     part_of: Option<Stress>,
@@ -87,12 +87,12 @@ impl Setting {
         Setting { section, ..self }
     }
 
-    /// Sets the first release that has the setting.
+    /// Sets the first version of the database that has the setting.
     pub(crate) const fn since(self, major: u32, minor: u32) -> Self {
         Setting { since: Some((major, minor)), ..self }
     }
 
-    /// Sets the first release that no longer has the setting.
+    /// Sets the first version of the database that no longer has the setting.
     pub(crate) const fn before(self, major: u32, minor: u32) -> Self {
         Setting { before: Some((major, minor)), ..self }
     }

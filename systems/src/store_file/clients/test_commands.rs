@@ -15,6 +15,7 @@ use rashomon_harness::plan::WorkloadName;
 
 use crate::store_file::format::file::File;
 use crate::store_file::format::template::Template;
+use crate::store_file::format::validation::Mistake;
 
 /// The directory of the test templates in a container, as in Antithesis.
 pub(crate) const TEMPLATES_DIRECTORY: &str = "/opt/antithesis/test/v1";
@@ -68,11 +69,12 @@ impl File {
     ///
     /// # Errors
     /// When `commands` is not a test template, or `model` is invalid.
-    pub(crate) fn command_workloads(&self, directory: &Path) -> Result<Vec<WorkloadName>, String> {
-        Outages::parse(&self.unavailable).map_err(|why| format!("`unavailable`: {why}"))?;
+    pub(crate) fn command_workloads(&self, directory: &Path) -> Result<Vec<WorkloadName>, Mistake> {
+        Outages::parse(&self.unavailable)
+            .map_err(|why| Mistake::about("unavailable", format!("`unavailable`: {why}")))?;
         let model = self.model.as_deref();
         let parsed = model.map(str::parse::<Subject>).transpose();
-        parsed.map_err(|error| format!("`model`: {error}"))?;
+        parsed.map_err(|error| Mistake::about("model", format!("`model`: {error}")))?;
         let workload = |name: &str, list| Commands::Listed(list).workload(name, model);
         let templates = self.command_setup.templates.iter();
         let mut workloads = Vec::from_iter(templates.map(|(name, it)| workload(name, it.clone())));
@@ -81,14 +83,15 @@ impl File {
             let own = match find_template(&workloads, &path) {
                 Some(in_service) => in_service,
                 None => {
-                    let list = read_template(&path).map_err(|why| format!("`commands`: {why}"))?;
+                    let list = read_template(&path)
+                        .map_err(|why| Mistake::about("commands", format!("`commands`: {why}")))?;
                     workload(commands::WORKLOAD, list)
                 }
             };
             return Ok(vec![own]);
         }
         if model.is_some() && workloads.is_empty() {
-            return Err("`model` needs `commands`; for `-- COMMAND`, use --model".into());
+            return Err(Mistake::that("model", "needs `commands`; for `-- COMMAND`, use --model"));
         }
         let drives_itself =
             self.starts_nodes() && !self.command_setup.is_embedded && !self.has_operations();

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use rashomon_harness::internal::client::Endpoint;
+use rashomon_harness::internal::operation::error_code::ErrorCode;
 use serde::Deserialize;
 use toml::de::DeTable;
 
@@ -287,7 +288,7 @@ impl crate::store_file::nodes::cluster::StoreFileCluster {
         if self.file.sql.is_some() {
             let query = self.query(endpoint, "SELECT 1");
             return match tokio::time::timeout(std::time::Duration::from_secs(5), query).await {
-                Ok(Err(why)) if why.contains(crate::client::tls_failure::FAILED) => Err(why),
+                Ok(Err(why)) if ErrorCode::Tls.is_cause_of(&why) => Err(why),
                 _ => Ok(()),
             };
         }

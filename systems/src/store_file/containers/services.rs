@@ -10,6 +10,7 @@ use serde::Deserialize;
 use super::compose::{self, Condition, Project, Service};
 use crate::store_file::format::file::File;
 use crate::store_file::format::ports::Ports;
+use crate::store_file::format::validation::Mistake;
 use crate::store_file::nodes::topology::NodeDescription;
 
 /// The `[services]` table, which says how the services of the Compose file are used.
@@ -94,7 +95,7 @@ impl File {
         &mut self,
         directory: &Path,
         variables: &[(String, String)],
-    ) -> Result<(), String> {
+    ) -> Result<(), Mistake> {
         let Some(path) = &self.compose else { return Ok(()) };
         let mut project = compose::read(&directory.join(path), &self.services.profiles, variables)?;
         let mut templates = BTreeMap::new();
@@ -109,7 +110,10 @@ impl File {
             templates.insert(service.name.clone(), found);
         }
         let known_port = (!self.command_setup.lacks_port).then_some(self.port.first());
-        let [clients, faults] = self.services.select(&mut project, known_port)?;
+        let [clients, faults] = self
+            .services
+            .select(&mut project, known_port)
+            .map_err(|why| Mistake::about("[services]", why))?;
         let servers =
             Vec::from_iter(project.services.iter().filter(|it| clients.contains(&it.group)));
         if self.command_setup.lacks_port
@@ -228,7 +232,9 @@ services:
         let mut file = crate::store_file::format::file::tests::file(&format!(
             "compose = 'c.yaml'\nport = 7001\n[services]\n{selection}"
         ));
-        file.add_services(directory.path(), &[]).map(|()| file)
+        file.add_services(directory.path(), &[])
+            .map(|()| file)
+            .map_err(|mistake| mistake.locate("").message)
     }
 
     #[test]

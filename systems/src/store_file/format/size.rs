@@ -1,5 +1,6 @@
 //! The cluster sizes that a store file allows.
 
+use crate::store_file::format::validation::Mistake;
 use std::ops::RangeInclusive;
 
 use super::file::File;
@@ -44,21 +45,21 @@ impl File {
     }
 
     /// Checks the top-level `count`.
-    pub(super) fn check_count(&self) -> Result<(), String> {
+    pub(super) fn check_count(&self) -> Result<(), Mistake> {
         let Some(count) = self.count else { return Ok(()) };
         if !self.roles.is_empty() || self.compose.is_some() || !self.nodes.is_empty() {
-            return Err(
-                "`count` cannot be used with `roles`, `compose` or `nodes`, which give the \
-                        number of nodes: remove it"
-                    .into(),
-            );
+            return Err(Mistake::that(
+                "count",
+                "cannot be used with `roles`, `compose` or `nodes`, which give the number of \
+                 nodes: remove it",
+            ));
         }
-        match self.port_count() {
-            most if (1..=most).contains(&count) => Ok(()),
-            most => {
-                Err(format!("`count` must be from 1 to {most}, and `port` must serve each node"))
-            }
+        let most = self.port_count();
+        if !(1..=most).contains(&count) {
+            let rule = format!("must be from 1 to {most}, and `port` must serve each node");
+            return Err(Mistake::that("count", &rule));
         }
+        Ok(())
     }
 }
 

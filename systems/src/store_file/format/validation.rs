@@ -32,29 +32,50 @@ fn action_count(step: &Step) -> usize {
         + usize::from(step.sql.is_some())
 }
 
-/// Attaches a line number to the error `message`. Takes the first backquoted key or placeholder in
-/// `message`, and finds the first line of `text` that uses it.
-pub(crate) fn locate_error(message: String, text: &str) -> FileError {
-    let quoted = message.split('`').nth(1).unwrap_or_default();
-    let sets_key = |line: &str| {
-        line.trim_start()
-            .strip_prefix(quoted)
-            .is_some_and(|rest| rest.trim_start().starts_with('='))
-    };
-    let uses_placeholder = |line: &str| match quoted.starts_with(['{', '[']) {
-        true => line.contains(quoted),
-        false => [format!("{{role:{quoted}"), format!("role = \"{quoted}\"")]
-            .iter()
-            .any(|it| line.contains(it)),
-    };
-    match text
-        .lines()
-        .position(|line| !quoted.is_empty() && (sets_key(line) || uses_placeholder(line)))
-    {
-        Some(index) => {
-            FileError::at(text.split_inclusive('\n').take(index).map(str::len).sum(), text, message)
+/// A mistake in a store file that is found after parsing, when the positions of its keys are gone.
+#[derive(Debug)]
+pub(crate) struct Mistake {
+    /// The key, `[table]`, `{placeholder}` or role that the mistake is about, if the file has one.
+    subject: Option<String>,
+    message: String,
+}
+
+impl From<String> for Mistake {
+    fn from(message: String) -> Self {
+        Mistake { subject: None, message }
+    }
+}
+
+impl Mistake {
+    pub(crate) fn about(subject: &str, message: impl Into<String>) -> Self {
+        Mistake { subject: Some(subject.to_owned()), message: message.into() }
+    }
+
+    /// Returns the mistake whose message is `subject` in backquotes, followed by `predicate`.
+    pub(crate) fn that(subject: &str, predicate: &str) -> Self {
+        Mistake::about(subject, format!("`{subject}` {predicate}"))
+    }
+
+    /// Returns the error, at the first line of the file's `text` that uses the subject.
+    pub(crate) fn locate(self, text: &str) -> FileError {
+        let Some(subject) = &self.subject else { return self.message.into() };
+        let uses_subject = |line: &str| {
+            if subject.starts_with(['{', '[']) {
+                return line.contains(subject);
+            }
+            let value = line.trim_start().strip_prefix(subject);
+            value.is_some_and(|value| value.trim_start().starts_with('='))
+                || line.contains(&format!("{{role:{subject}"))
+                || line.contains(&format!("role = \"{subject}\""))
+        };
+        let mut offset = 0;
+        for line in text.split_inclusive('\n') {
+            if uses_subject(line) {
+                return FileError::at(offset, text, self.message);
+            }
+            offset += line.len();
         }
-        None => message.into(),
+        self.message.into()
     }
 }
 
@@ -79,7 +100,7 @@ impl File {
              remove the entry",
             missing.display()
         );
-        Err(locate_error(message, text))
+        Err(Mistake::about("files", message).locate(text))
     }
 
     /// Returns the file, which was parsed from `text`, with the services of its Compose file, and
@@ -99,15 +120,15 @@ impl File {
         let variables = expanded.collect::<Result<Vec<_>, String>>()?;
         let checked = self
             .add_services(directory, &variables)
-            .and_then(|()| self.hide_compose_secrets(text))
+            .and_then(|()| Ok(self.hide_compose_secrets(text)?))
             .and_then(|()| self.check_node_settings());
-        checked.map_err(|message| locate_error(message, text))?;
+        checked.map_err(|mistake| mistake.locate(text))?;
         if let Some(missing) = self.mounted_files(directory).iter().find(|it| !it.exists()) {
             let message = format!(
                 "`mounts` lists {}, which does not exist: give a path relative to the store file",
                 missing.display()
             );
-            return Err(locate_error(message, text));
+            return Err(Mistake::about("mounts", message).locate(text));
         }
         Ok(self)
     }
@@ -125,60 +146,66 @@ impl File {
     }
 
     /// Checks the keys that describe a container.
-    fn check_containers(&self) -> Result<(), String> {
+    fn check_containers(&self) -> Result<(), Mistake> {
         let has_env = !self.env.is_empty() || self.written_roles().any(|role| !role.env.is_empty());
         if self.compose.is_none() && self.services != ServiceSelection::default() {
-            return Err(
-                "`[services]` needs a Compose file, as in `compose = \"compose.yaml\"`".into()
-            );
+            return Err(Mistake::that(
+                "[services]",
+                "needs a Compose file, as in `compose = \"compose.yaml\"`",
+            ));
         }
         if self.compose.is_some() {
             let keys = [
-                ("`start`", self.start.is_some()),
-                ("`[[roles]]`", !self.roles.is_empty()),
-                ("`image`", self.image.is_some()),
-                ("`init`", self.init.is_some()),
-                ("`command`", self.command.is_some()),
-                ("`env`", has_env),
-                ("`mounts`", !self.mounts.is_empty()),
-                ("`user`", self.user.is_some()),
-                ("`run_as_root`", self.run_as_root.is_some()),
-                ("`[members]`", self.members.steps().next().is_some()),
+                ("start", self.start.is_some()),
+                ("[[roles]]", !self.roles.is_empty()),
+                ("image", self.image.is_some()),
+                ("init", self.init.is_some()),
+                ("command", self.command.is_some()),
+                ("env", has_env),
+                ("mounts", !self.mounts.is_empty()),
+                ("user", self.user.is_some()),
+                ("run_as_root", self.run_as_root.is_some()),
+                ("[members]", self.members.steps().next().is_some()),
             ];
             let key = keys.into_iter().find(|it| it.1);
             return key.map_or(Ok(()), |(key, _)| {
-                Err(format!(
-                    "{key} cannot be used with `compose`, whose file describes the nodes: remove it"
+                Err(Mistake::that(
+                    key,
+                    "cannot be used with `compose`, whose file describes the nodes: remove it",
                 ))
             });
         }
         for node in self.topology.descriptions() {
             node.mounts
                 .iter()
-                .try_for_each(|it| parse_mount(&it.text(), Path::new("")).map(drop))?;
-            let message = match (&node.start, &node.image) {
+                .try_for_each(|mount| parse_mount(&mount.text(), Path::new("")).map(drop))
+                .map_err(|why| Mistake::about("mounts", why))?;
+            let mistake = match (&node.start, &node.image) {
                 (None, None) if !self.roles.is_empty() => {
-                    "each of `[[roles]]` needs a `start` or an `image`"
+                    Mistake::about("[[roles]]", "each of `[[roles]]` needs a `start` or an `image`")
                 }
-                (None, None) if has_env => {
-                    "`env` applies only to nodes that Rashomon starts: remove it when using `nodes`"
-                }
-                (None, Some(_)) if node.init.is_some() => "`init` needs `start`",
-                (Some(_), _) | (_, None) if node.command.is_some() => {
-                    "`command` gives the arguments of an image's entry point: it needs `image`, and excludes `start`"
-                }
+                (None, None) if has_env => Mistake::that(
+                    "env",
+                    "applies only to nodes that Rashomon starts: remove it when using `nodes`",
+                ),
+                (None, Some(_)) if node.init.is_some() => Mistake::that("init", "needs `start`"),
+                (Some(_), _) | (_, None) if node.command.is_some() => Mistake::that(
+                    "command",
+                    "gives the arguments of an image's entry point: it needs `image`, and excludes `start`",
+                ),
                 (_, None) if node.container.user.is_some() => {
-                    "`user` needs `image`; without one, use `run_as_root = false`"
+                    Mistake::that("user", "needs `image`; without one, use `run_as_root = false`")
                 }
-                _ if node.container.user.is_some() && !node.run_as_root => {
-                    "`user` and `run_as_root = false` are mutually exclusive: remove one"
-                }
+                _ if node.container.user.is_some() && !node.run_as_root => Mistake::that(
+                    "user",
+                    "and `run_as_root = false` are mutually exclusive: remove one",
+                ),
                 (_, None) if !node.mounts.is_empty() && !self.confines() => {
-                    "`mounts` needs confined nodes: remove `confine = false`"
+                    Mistake::that("mounts", "needs confined nodes: remove `confine = false`")
                 }
                 _ => continue,
             };
-            return Err(message.into());
+            return Err(mistake);
         }
         Ok(())
     }
@@ -259,7 +286,7 @@ impl File {
             _ => {
                 self.check_node_settings()
                     .and_then(|()| self.check_client_settings())
-                    .map_err(|message| locate_error(message, text))?;
+                    .map_err(|mistake| mistake.locate(text))?;
                 return self.check_placeholders(text);
             }
         };
@@ -292,9 +319,12 @@ impl File {
         self.confines() || self.image.is_some() || has_images || self.compose.is_some()
     }
 
-    fn check_node_settings(&self) -> Result<(), String> {
+    fn check_node_settings(&self) -> Result<(), Mistake> {
         if self.port.of_each().is_some() && (!self.starts_nodes() || self.compose.is_some()) {
-            return Err("`port` can differ between nodes only if `start` starts them".into());
+            return Err(Mistake::that(
+                "port",
+                "can differ between nodes only if `start` starts them",
+            ));
         }
         self.check_count()?;
         self.check_containers()?;
@@ -312,7 +342,10 @@ impl File {
         let listed =
             self.commands().chain(bodies).flat_map(Template::roles).filter(|_| !known.is_empty());
         if let Some(name) = listed.chain(leader_role).find(|name| !has_role(name)) {
-            return Err(format!("unknown role `{name}`; `[[roles]]` has: {}", known.join(", ")));
+            return Err(Mistake::about(
+                name,
+                format!("unknown role `{name}`; `[[roles]]` has: {}", known.join(", ")),
+            ));
         }
         let needs_start = self.init.is_some()
             || self.image.is_some()
@@ -336,34 +369,64 @@ impl File {
                 || members.chain(&self.sql).any(|it| it.uses_placeholder("hostname"));
         let mut starts = self.written_roles().flat_map(|role| &role.start).chain(&self.start);
         Err(match () {
-            () if starts.any(|start| exec_server(&start.text()).is_none()) => {
-                "`start` ends in a compound command: write `exec` before the server, so that faults reach it".into()
+            () if starts.any(|start| exec_server(&start.text()).is_none()) => Mistake::that(
+                "start",
+                "ends in a compound command: write `exec` before the server, so that faults reach it",
+            ),
+            () if self
+                .name
+                .as_ref()
+                .is_some_and(|it| it.is_empty() || RunDir::file_name(it) != *it) =>
+            {
+                Mistake::that(
+                    "name",
+                    "may contain only letters, digits, hyphens, underscores and dots",
+                )
             }
-            () if self.name.as_ref().is_some_and(|it| it.is_empty() || RunDir::file_name(it) != *it) => {
-                "`name` may contain only letters, digits, hyphens, underscores and dots".into()
+            () if needs_start && !self.starts_nodes() => Mistake::about(
+                "init",
+                "`init`, `image`, `run_as_root`, `host_names` and `after_restart` apply only to nodes that are started by `start`",
+            ),
+            () if self.start.is_some() && !self.roles.is_empty() => Mistake::about(
+                "[[roles]]",
+                "with `[[roles]]`, each role has its own `start`: remove the top-level `start`",
+            ),
+            () if !self.roles.is_empty() && self.members.steps().next().is_some() => {
+                Mistake::that("[members]", "cannot be used with `[[roles]]`")
             }
-            () if needs_start && !self.starts_nodes() => {
-                "`init`, `image`, `run_as_root`, `host_names` and `after_restart` apply only to nodes that are started by `start`".into()
-            }
-            () if self.start.is_some() && !self.roles.is_empty() => "with `[[roles]]`, each role has its own `start`: remove the top-level `start`".into(),
-            () if !self.roles.is_empty() && self.members.steps().next().is_some() => "`[members]` cannot be used with `[[roles]]`".into(),
             () if self.topology.running().count() > NODES_MAX => {
-                format!("the roles may have at most {NODES_MAX} nodes in total")
+                format!("the roles may have at most {NODES_MAX} nodes in total").into()
             }
-            () if self.host_names && !self.is_confined() => "`host_names` needs started nodes that are confined: remove it, or `confine = false`".into(),
-            () if uses_hostname && !self.host_names && self.compose.is_none() => "`{hostname}` needs `host_names = true`".into(),
+            () if self.host_names && !self.is_confined() => Mistake::that(
+                "host_names",
+                "needs started nodes that are confined: remove it, or `confine = false`",
+            ),
+            () if uses_hostname && !self.host_names && self.compose.is_none() => {
+                Mistake::that("{hostname}", "needs `host_names = true`")
+            }
             () if self.members.steps().any(|step| step.nodes != NodeSelector::First) => {
-                "a step of `[members]` always runs for the node that joins, leaves or takes over: remove `for`".into()
+                Mistake::about(
+                    "[members]",
+                    "a step of `[members]` always runs for the node that joins, leaves or takes over: remove `for`",
+                )
             }
-            () if after_restart.chain(&self.after_restart).any(|step| step.nodes != NodeSelector::First) => {
-                "an `after_restart` step always runs on the restarted node: remove `for`".into()
+            () if after_restart
+                .chain(&self.after_restart)
+                .any(|step| step.nodes != NodeSelector::First) =>
+            {
+                Mistake::about(
+                    "after_restart",
+                    "an `after_restart` step always runs on the restarted node: remove `for`",
+                )
             }
-            () if !self.custom_faults.keys().all(|name| is_valid_name(name)) => format!("the name of a custom fault may contain only {NAME_CHARACTERS}"),
+            () if !self.custom_faults.keys().all(|name| is_valid_name(name)) => {
+                format!("the name of a custom fault may contain only {NAME_CHARACTERS}").into()
+            }
             () => return Ok(()),
         })
     }
 
-    fn check_client_settings(&self) -> Result<(), String> {
+    fn check_client_settings(&self) -> Result<(), Mistake> {
         let leader = self.leader.as_ref();
         let uses_sql = self.isolation.is_some()
             || leader.is_some_and(|it| it.sql.is_some())
@@ -371,21 +434,47 @@ impl File {
         let url = self.sql.as_ref().map(Template::text);
         let schemes = ["postgres://", "postgresql://", "mysql://"];
         Err(match &url {
-            None if uses_sql => "`isolation` and `sql` statements need a URL, as in `sql = \"postgres://postgres@{address}/postgres\"`",
-            Some(url) if !schemes.iter().any(|it| url.starts_with(it)) => "`sql` must begin with postgres:// or mysql://",
-            Some(_) if self.client.is_none() && (self.read_request().is_some() || self.write_requests().next().is_some() || !self.workloads.is_empty()) => {
-                "with `sql`, clients run the built-in workloads in SQL: remove the HTTP requests and `[workloads]`, or name a `client` program"
+            None if uses_sql => Mistake::that(
+                "isolation",
+                "and `sql` statements need a URL, as in `sql = \"postgres://postgres@{address}/postgres\"`",
+            ),
+            Some(url) if !schemes.iter().any(|it| url.starts_with(it)) => {
+                Mistake::that("sql", "must begin with postgres:// or mysql://")
             }
-            _ if leader.is_some_and(|it| !it.has_one_query_method()) => "`[leader]` needs one of `request`, `run`, `sql` and `operation`",
-            _ if leader.is_some_and(|leader| leader.raft && !leader.has_term()) => "`raft` in `[leader]` needs `term`, the location of the term in the response",
-            _ if leader.is_some_and(|it| it.operation.is_some()) && self.client.is_none() => "`operation` in `[leader]` needs a `client` program",
-            _ if self.operation_timeout_ms.is_some_and(|it| !(100..=600_000).contains(&it)) => "`operation_timeout_ms` must be from 100 to 600000",
+            Some(_)
+                if self.client.is_none()
+                    && (self.read_request().is_some()
+                        || self.write_requests().next().is_some()
+                        || !self.workloads.is_empty()) =>
+            {
+                Mistake::about(
+                    "sql",
+                    "with `sql`, clients run the built-in workloads in SQL: remove the HTTP requests and `[workloads]`, or name a `client` program",
+                )
+            }
+            _ if leader.is_some_and(|it| !it.has_one_query_method()) => {
+                Mistake::that("[leader]", "needs one of `request`, `run`, `sql` and `operation`")
+            }
+            _ if leader.is_some_and(|leader| leader.raft && !leader.has_term()) => Mistake::that(
+                "raft",
+                "in `[leader]` needs `term`, the location of the term in the response",
+            ),
+            _ if leader.is_some_and(|it| it.operation.is_some()) && self.client.is_none() => {
+                Mistake::that("operation", "in `[leader]` needs a `client` program")
+            }
+            _ if self.operation_timeout_ms.is_some_and(|it| !(100..=600_000).contains(&it)) => {
+                Mistake::that("operation_timeout_ms", "must be from 100 to 600000")
+            }
             #[cfg(target_os = "linux")]
-            _ => return self.sql.as_ref().map_or(Ok(()), crate::store_file::clients::sql::check),
+            _ => {
+                return Ok(self
+                    .sql
+                    .as_ref()
+                    .map_or(Ok(()), crate::store_file::clients::sql::check)?);
+            }
             #[cfg(not(target_os = "linux"))]
             _ => return Ok(()),
-        }
-        .to_owned())
+        })
     }
 
     /// Validates the roles, operations and workloads. Each error has the number of the offending

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use rashomon_harness::internal::client::status::NotServing;
 use rashomon_harness::internal::client::{Endpoint, Endpoints, unknown_action};
+use rashomon_harness::internal::operation::error_code::ErrorCode;
 use rashomon_harness::internal::run_files::{redaction, transcript};
 #[cfg(target_os = "linux")]
 use rashomon_harness::internal::system::membership::{Reply, Task};
@@ -204,7 +205,7 @@ async fn retry_until_ok<'a>(
         match attempt().await {
             Ok(()) => return Ok(()),
             Err(reason)
-                if reason.contains(crate::client::tls_failure::FAILED)
+                if ErrorCode::Tls.is_cause_of(&reason)
                     && tls_failed.get_or_insert_with(Instant::now).elapsed() > TLS_TIMEOUT =>
             {
                 return Err(SystemError::Missing(format!("{context}: {reason}")));

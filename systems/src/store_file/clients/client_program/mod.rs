@@ -20,9 +20,11 @@ use rashomon_checker::history::Value;
 use rashomon_checker::internal::history::parsing::exact_json;
 use rashomon_harness::embedded::Attempt;
 use rashomon_harness::internal::client::connection::{Connection, SessionKind};
-use rashomon_harness::internal::client::{Endpoint, Endpoints, TIMEOUT};
+use rashomon_harness::internal::client::{Endpoint, Endpoints};
 use rashomon_harness::internal::events::final_readers::FINAL_READERS;
+use rashomon_harness::internal::operation::error_code::ErrorCode;
 use rashomon_harness::internal::run_files::transcript;
+use rashomon_harness::internal::system::client_state::ProblemKind;
 use rashomon_harness::internal::system::client_state::{ClientProblem, ProblemEffect, SessionId};
 use rashomon_harness::internal::workload::custom::Custom;
 use rashomon_harness::operation::Operation;
@@ -37,10 +39,7 @@ use super::written_values::WrittenValues;
 use crate::store_file::format::ports::owner_on_localhost;
 use crate::store_file::format::template::node_placeholder_value;
 use crate::store_file::nodes::command::NodeCommandTemplate;
-use process::{ClientProcess, Failure, POSSIBLY_SHIFTED, StartTime};
-
-/// The prefix of every error message that blames the user's client program rather than the store.
-pub(crate) const CLIENT_ERROR_PREFIX: &str = "the client program ";
+use process::{ClientProcess, Failure, StartTime};
 
 /// Number of errors in a row after which a client is taken to be unable to do the final reads.
 pub(super) const MAX_FINAL_READ_ERRORS: u32 = 5;
@@ -231,7 +230,8 @@ impl ClientProcesses {
         self.programs[index].session += 1;
         self.restarts += 1;
         let why = failure.error.clone();
-        self.consecutive_errors = if why == TIMEOUT { 0 } else { self.consecutive_errors + 1 };
+        self.consecutive_errors =
+            if ErrorCode::Timeout.matches(&why) { 0 } else { self.consecutive_errors + 1 };
         self.report(failure);
         // A read has no side effects, so an indeterminate one can be recorded as failed.
         if self.workload.is_read(operation) { Attempt::Refused(why) } else { Attempt::Unsure(why) }
@@ -308,15 +308,15 @@ impl ClientProcesses {
         }
     }
 
-    fn report(&mut self, Failure { what, detail, mut effect, .. }: Failure) {
+    fn report(&mut self, Failure { kind, detail, mut effect, .. }: Failure) {
         let is_stuck =
             self.client_number >= FINAL_READERS && self.consecutive_errors >= MAX_FINAL_READ_ERRORS;
-        if is_stuck && effect == ProblemEffect::Harmless && what != POSSIBLY_SHIFTED {
+        if is_stuck && effect == ProblemEffect::Harmless && kind != ProblemKind::PossiblyShifted {
             effect = ProblemEffect::Inconclusive;
         }
         let separator = if detail.is_empty() { "" } else { "; " };
         let detail = format!("{detail}{separator}see {}", self.stderr_log.display());
-        self.problems.push(ClientProblem { what, detail, effect });
+        self.problems.push(ClientProblem { kind, detail, effect });
     }
 
     /// Returns the node whose name, socket address, IP address or host name is `text`.

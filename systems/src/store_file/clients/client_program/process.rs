@@ -14,14 +14,14 @@ use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 
 use rashomon_checker::internal::program::standard_error::StandardError;
-use rashomon_harness::internal::client::TIMEOUT;
+use rashomon_harness::internal::operation::error_code::ErrorCode;
 use rashomon_harness::internal::system::client_state::ProblemEffect;
+use rashomon_harness::internal::system::client_state::ProblemKind;
 use rashomon_nemesis::internal::os::process_group::ProcessGroup;
 use rashomon_nemesis::internal::os::shortage::Shortage;
 use tokio::io::AsyncWriteExt;
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 
-use super::CLIENT_ERROR_PREFIX;
 use super::protocol::{ResponseHeader, excerpt};
 use crate::programs::message_limits;
 
@@ -36,50 +36,47 @@ const SHIFT_TIMEOUT: Duration = Duration::from_millis(500);
 /// Time for a program to print its remaining output and exit, once its input is closed.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The warning for a program that ended while its responses were matched by position.
-pub(super) const POSSIBLY_SHIFTED: &str =
-    "an extra response of the client program could not be ruled out";
-
 /// A misbehaviour of a client program.
 #[derive(Debug)]
 pub(super) struct Failure {
     /// The operation's error in the history.
     pub(super) error: String,
     /// The kind of failure, for the run's summary.
-    pub(super) what: &'static str,
+    pub(super) kind: ProblemKind,
     pub(super) detail: String,
     pub(super) effect: ProblemEffect,
 }
 
 impl Failure {
-    fn new(what: &'static str, detail: String) -> Self {
-        let error = if detail.is_empty() { what.to_owned() } else { format!("{what}: {detail}") };
-        Failure { error, what, detail, effect: ProblemEffect::Harmless }
+    fn new(kind: ProblemKind, detail: String) -> Self {
+        let error = if detail.is_empty() { kind.to_string() } else { format!("{kind}: {detail}") };
+        Failure { error, kind, detail, effect: ProblemEffect::Harmless }
     }
 
     pub(super) fn not_started(error: &io::Error) -> Self {
         Shortage::note(error);
-        Failure::new("the client program could not be started", error.to_string())
+        Failure::new(ProblemKind::ProgramNotStarted, error.to_string())
     }
 
     pub(super) fn possibly_shifted() -> Self {
         let detail = "that would cause a false violation, so copy each request's `msg_id` to \
                       `in_reply_to`";
-        Failure::new(POSSIBLY_SHIFTED, detail.into())
+        Failure::new(ProblemKind::PossiblyShifted, detail.into())
     }
 
     /// Returns the failure for a `line` that is not a valid response, as `error` explains.
     fn invalid(line: &str, error: String) -> Self {
         let detail = format!(r#"{:?}; report an error with "type":"info""#, excerpt(line));
-        Failure { error, ..Failure::new("the client program printed an invalid response", detail) }
+        Failure { error, ..Failure::new(ProblemKind::InvalidResponse, detail) }
     }
 
     fn unsolicited(line: &str) -> Self {
         let line = format!("{:?}", excerpt(line));
         let error = format!(
-            "{CLIENT_ERROR_PREFIX}printed {line} without a request; it must print one line for each operation"
+            "{} printed {line} without a request; it must print one line for each operation",
+            ErrorCode::ClientProgram
         );
-        Failure { error, ..Failure::new("the client program printed an extra line", line) }
+        Failure { error, ..Failure::new(ProblemKind::ExtraLine, line) }
     }
 
     /// Returns the failure for an extra response that may have shifted the responses `since` then.
@@ -87,7 +84,7 @@ impl Failure {
         let Failure { error, detail, .. } = Failure::unsolicited(line);
         Failure {
             error,
-            what: "the client program printed an extra response",
+            kind: ProblemKind::ExtraResponse,
             detail: format!(
                 "{detail}; print one line for each request, and copy its `msg_id` to `in_reply_to`"
             ),
@@ -196,18 +193,21 @@ impl ClientProcess {
         let line = match tokio::time::timeout(limit, self.send_and_receive(&request)).await {
             Ok(Ok(Some(line))) => line,
             Ok(Err(error)) if error.kind() == io::ErrorKind::InvalidData => {
-                let what = "the client program printed unreadable output";
-                return Err(Failure::new(what, error.to_string()));
+                let kind = ProblemKind::UnreadableOutput;
+                return Err(Failure::new(kind, error.to_string()));
             }
             Ok(Ok(None) | Err(_)) => {
                 let errors = self.errors.tail();
                 let last_line = errors.lines().map(str::trim).rfind(|line| !line.is_empty());
                 let last_line = last_line.unwrap_or_default().chars().take(300).collect();
-                return Err(Failure::new("the client program exited", last_line));
+                return Err(Failure::new(ProblemKind::ProgramExited, last_line));
             }
             Err(_) => {
-                let what = "the client program timed out and was restarted";
-                return Err(Failure { error: TIMEOUT.into(), ..Failure::new(what, String::new()) });
+                let kind = ProblemKind::ProgramTimedOut;
+                return Err(Failure {
+                    error: ErrorCode::Timeout.into(),
+                    ..Failure::new(kind, String::new())
+                });
             }
         };
         if is_starting {

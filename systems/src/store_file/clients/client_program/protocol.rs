@@ -8,6 +8,7 @@ use rashomon_checker::history::Value;
 use rashomon_checker::internal::history::parsing::exact_json;
 use rashomon_harness::embedded::Attempt;
 use rashomon_harness::internal::client::unchecked_refusal;
+use rashomon_harness::internal::operation::error_code::ErrorCode;
 use rashomon_harness::operation::Operation;
 use rashomon_harness::plan::WorkloadName;
 use rashomon_nemesis::Node;
@@ -15,7 +16,6 @@ use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
 use super::super::outcome::outcome_of_success;
-use super::CLIENT_ERROR_PREFIX;
 
 /// Builds the JSON request for `operation`.
 pub(super) fn request_json(operation: &Operation, request_id: u64) -> Json {
@@ -97,7 +97,8 @@ pub(super) fn parse_response(
     let invalid = |why: &str| {
         let excerpt = excerpt(line);
         format!(
-            "{CLIENT_ERROR_PREFIX}returned the invalid response {excerpt:?} ({why}); expected {RESPONSE_FORMATS}"
+            "{} returned the invalid response {excerpt:?} ({why}); expected {RESPONSE_FORMATS}",
+            ErrorCode::ClientProgram
         )
     };
     let response: ResponseLine =
@@ -110,7 +111,7 @@ pub(super) fn parse_response(
     let message =
         response.error.as_ref().map(|it| it.as_str().map_or(it.to_string(), str::to_owned));
     let message = message.or(response.text);
-    let why = || message.clone().unwrap_or_else(|| "the client program gave no reason".into());
+    let why = || message.clone().unwrap_or_else(|| "no reason was given".into());
     let is_ok = response.kind == "ok" || response.kind.strip_suffix("_ok") == Some(&*operation.f);
     let node = response.node.and_then(|node| resolve_node(node.as_str()?));
     let is_misnamed =

@@ -4,8 +4,10 @@ use std::fmt;
 
 use rashomon_checker::history::Value;
 use rashomon_harness::embedded::Attempt;
-use rashomon_harness::internal::client::{UNUSUAL_RESPONSE, unchecked_refusal};
+use rashomon_harness::internal::client::unchecked_refusal;
+use rashomon_harness::internal::operation::error_code::ErrorCode;
 use rashomon_harness::internal::operation::transaction::TRANSACTION;
+use rashomon_harness::internal::system::client_state::ProblemKind;
 use rashomon_harness::internal::system::client_state::{ClientProblem, ProblemEffect};
 use rashomon_harness::operation::Operation;
 use rashomon_harness::plan::WorkloadName;
@@ -19,15 +21,9 @@ use super::absence::Absence;
 use crate::store_file::format::file::File;
 use crate::store_file::format::file::request::Request;
 
-pub(super) const AMBIGUOUS_REDIRECT: &str = "a redirect left a write indeterminate";
-const NO_LENGTH: &str = "a response had neither Content-Length nor chunked encoding";
-const NOT_JSON: &str = "a response was not valid JSON, and so was not used";
-const ONLY_ACCEPTED: &str = "status 202 left an operation indeterminate";
-const UNUSUAL_FORM: &str =
-    "an update got another answer than in the smoke test, and so is indeterminate";
-const TWO_VALUES: &str = "a result could mean two written values, and so was not used";
 /// The problems of responses that may come from a store which is serving.
-pub(super) const UNUSED_ANSWERS: [&str; 3] = [NOT_JSON, ONLY_ACCEPTED, TWO_VALUES];
+pub(super) const UNUSED_ANSWERS: [ProblemKind; 3] =
+    [ProblemKind::NotJson, ProblemKind::OnlyAccepted, ProblemKind::TwoValues];
 /// The status of a request that may be processed later, or never (RFC 9110, section 15.3.3).
 const ACCEPTED: u16 = 202;
 const NO_CONDITION: &str = "no condition";
@@ -36,21 +32,25 @@ const NO_CONDITION: &str = "no condition";
 pub(super) fn missing_length() -> ClientProblem {
     let detail = "a crash can truncate such a body, so it is not used if it may be incomplete; \
                   make the store send Content-Length";
-    ClientProblem { what: NO_LENGTH, detail: detail.into(), effect: ProblemEffect::Harmless }
+    ClientProblem {
+        kind: ProblemKind::NoLength,
+        detail: detail.into(),
+        effect: ProblemEffect::Harmless,
+    }
 }
 
 fn problem_of(doubt: BodyDoubt) -> ClientProblem {
     match doubt {
         BodyDoubt::MayBeCut => missing_length(),
         BodyDoubt::NotJson => ClientProblem {
-            what: NOT_JSON,
+            kind: ProblemKind::NotJson,
             detail: "if that is the store's own answer, test the status or the whole body, as in \
                      `= OK`, instead of a field"
                 .into(),
             effect: ProblemEffect::Harmless,
         },
         BodyDoubt::Undecodable(encoding) => ClientProblem {
-            what: "a response could not be decoded",
+            kind: ProblemKind::Undecodable,
             detail: format!(
                 "{encoding}; send UTF-8, optionally with gzip, or use a client program"
             ),
@@ -88,12 +88,12 @@ impl Classified {
 
     /// Returns the meaning of a `response` whose `problem` leaves the outcome unknown.
     fn unusable(mut problem: ClientProblem, response: &Response) -> Self {
-        let why = format!("{} ({}): {}", problem.what, problem.detail, response.summary());
-        if problem.what == NOT_JSON {
+        let why = format!("{} ({}): {}", problem.kind, problem.detail, response.summary());
+        if problem.kind == ProblemKind::NotJson {
             problem.detail = format!("{}; {}", response.summary(), problem.detail);
         }
         // A missing length is recorded when the response arrives.
-        let problem = Some(problem).filter(|problem| problem.what != NO_LENGTH);
+        let problem = Some(problem).filter(|problem| problem.kind != ProblemKind::NoLength);
         Classified { problem, ..Classified::by(NO_CONDITION, Attempt::Unsure(why)) }
     }
 
@@ -101,11 +101,11 @@ impl Classified {
     fn contradictory(success: Match<'_>, rejection: Match<'_>, response: &Response) -> Self {
         let rule = format!("both {success} and {rejection}");
         let detail = format!("{} matches {rule}; narrow one of them", response.summary());
-        let what = "a response had two contradictory meanings, and so was not used";
+        let kind = ProblemKind::Contradictory;
         Classified {
             attempt: Attempt::Unsure(detail.clone()),
             rule,
-            problem: Some(ClientProblem { what, detail, effect: ProblemEffect::Harmless }),
+            problem: Some(ClientProblem { kind, detail, effect: ProblemEffect::Harmless }),
         }
     }
 }
@@ -250,14 +250,14 @@ impl<'a> Rules<'a> {
             200..=299 if request.ok.is_empty() && !self.has_usual_form => {
                 let summary = response.summary();
                 let problem = ClientProblem {
-                    what: UNUSUAL_FORM,
+                    kind: ProblemKind::UnusualForm,
                     detail: format!(
                         "as in {summary}; list it in `ok`, `fail`, `elsewhere` or `info` of `[{}]`",
                         file.table_name(operation)
                     ),
                     effect: ProblemEffect::Harmless,
                 };
-                let attempt = Attempt::Unsure(format!("{UNUSUAL_RESPONSE}: {summary}"));
+                let attempt = Attempt::Unsure(ErrorCode::UnusualResponse.because(summary));
                 return Ok(Classified { attempt, ..Classified::unusable(problem, response) });
             }
             200..=299 if request.ok.is_empty() => {
@@ -270,7 +270,7 @@ impl<'a> Rules<'a> {
             // Servers also send these after they have applied a write (RFC 9110, section 15.4).
             status @ (301 | 302) => {
                 return Err(ClientProblem {
-                    what: AMBIGUOUS_REDIRECT,
+                    kind: ProblemKind::AmbiguousRedirect,
                     detail: format!(
                         "if status {status} means that the write had no effect, add it to `elsewhere`"
                     ),
@@ -307,7 +307,7 @@ impl<'a> Rules<'a> {
             "if the store sends it only after the operation has taken effect, set `ok = {successes:?}` in `[{}]`",
             file.table_name(operation)
         );
-        ClientProblem { what: ONLY_ACCEPTED, detail, effect: ProblemEffect::Harmless }
+        ClientProblem { kind: ProblemKind::OnlyAccepted, detail, effect: ProblemEffect::Harmless }
     }
 
     /// Returns the result of `operation` in a successful `response`, if there is one.
@@ -319,7 +319,7 @@ impl<'a> Rules<'a> {
         let pointer = &self.request.value;
         let Some(found) = pointer.value(response) else { return Ok(None) };
         let ambiguous = || ClientProblem {
-            what: TWO_VALUES,
+            kind: ProblemKind::TwoValues,
             detail: r#"a store may return both 5 and "5" as "5", so write only one of such a pair"#
                 .into(),
             effect: ProblemEffect::Harmless,
@@ -369,7 +369,7 @@ impl<'a> Rules<'a> {
             None => "check `value`; if that means an absent key, list it in `nil`; ".to_owned(),
         };
         let invalid = |why: &str| ClientProblem {
-            what: "a successful response had no valid result",
+            kind: ProblemKind::NoValidResult,
             detail: format!(
                 "{why}, as in {}; {if_absent}if such a response is an error, list it in `info`",
                 response.summary()

@@ -18,13 +18,14 @@ use std::time::{Duration, Instant};
 use rashomon_checker::history::Value;
 use rashomon_checker::internal::history::parsing::exact_json;
 use rashomon_harness::embedded::Attempt;
-use rashomon_harness::internal::client::connection::{Connection, NO_VERSION, SessionKind};
+use rashomon_harness::internal::client::connection::{Connection, SessionKind};
 use rashomon_harness::internal::client::status::NotServing;
-use rashomon_harness::internal::client::{Endpoint, Endpoints, TIMEOUT};
+use rashomon_harness::internal::client::{Endpoint, Endpoints};
 use rashomon_harness::internal::events::final_readers::FINAL_READERS;
-use rashomon_harness::internal::retry::NO_CONNECTION;
+use rashomon_harness::internal::operation::error_code::ErrorCode;
 use rashomon_harness::internal::run::live::with_causes;
 use rashomon_harness::internal::run_files::{redaction, transcript};
+use rashomon_harness::internal::system::client_state::ProblemKind;
 use rashomon_harness::internal::system::client_state::{ClientProblem, ProblemEffect};
 use rashomon_harness::operation::Operation;
 use rashomon_harness::plan::WorkloadName;
@@ -47,7 +48,7 @@ use super::smoke_test::{SMOKE_TEST_MESSAGE, is_smoke_test};
 use super::tls::{RunCertificates, url_host};
 use super::written_values::WrittenValues;
 use crate::client::tls::HttpsClient;
-use crate::client::tls_failure::{FAILED, SendError};
+use crate::client::tls_failure::SendError;
 use crate::programs::message_limits::MAX_MESSAGE_BYTES;
 use crate::store_file::format::file::File;
 use crate::store_file::format::file::request::Request;
@@ -86,7 +87,7 @@ pub(crate) enum ExchangeError {
     Http(#[from] reqwest::Error),
     #[error(transparent)]
     Https(#[from] SendError),
-    #[error("{TIMEOUT}")]
+    #[error("{}", ErrorCode::Timeout)]
     Timeout,
     #[error("{0}; if the node expects TLS, add the table `[tls]`")]
     MayExpectTls(String),
@@ -173,7 +174,7 @@ impl Http {
             && let Some(port) = url.port_or_known_default()
             && let Err(why) =
                 certificates.connector(name).check((endpoint.address.ip(), port).into()).await
-            && why.starts_with(FAILED)
+            && ErrorCode::Tls.matches(&why)
         {
             return Err(SendError::Interrupted(why).into());
         }
@@ -237,7 +238,7 @@ impl Http {
             && self.may_expect_tls()
             && String::from_utf8_lossy(&body).contains("HTTPS")
         {
-            let why = format!("{FAILED}: the node rejects plain HTTP");
+            let why = ErrorCode::Tls.because("the node rejects plain HTTP");
             return Err(ExchangeError::MayExpectTls(why));
         }
         self.has_answered.store(true, Ordering::Relaxed);
@@ -392,7 +393,11 @@ impl HttpConnection {
         timeout: Duration,
     ) -> Result<String, Attempt> {
         let not_executed = |why: String| {
-            let why = if why == TIMEOUT { why } else { format!("{NO_VERSION}: {why}") };
+            let why = if ErrorCode::Timeout.matches(&why) {
+                why
+            } else {
+                ErrorCode::NoVersion.because(why)
+            };
             Attempt::Elsewhere { leader: None, why }
         };
         let key = operation.key.clone().unwrap_or_default();
@@ -495,7 +500,7 @@ impl HttpConnection {
             self.unused_answers = 0;
         }
         if let Some(problem) =
-            problem.as_mut().filter(|problem| classify::UNUSED_ANSWERS.contains(&problem.what))
+            problem.as_mut().filter(|problem| classify::UNUSED_ANSWERS.contains(&problem.kind))
         {
             self.unused_answers += 1;
             // Otherwise the store would be accused of not recovering.
@@ -504,7 +509,7 @@ impl HttpConnection {
             }
         }
         self.redirect = leader.filter(|_| {
-            problem.as_ref().is_some_and(|problem| problem.what == classify::AMBIGUOUS_REDIRECT)
+            problem.as_ref().is_some_and(|problem| problem.kind == ProblemKind::AmbiguousRedirect)
         });
         self.problems.extend(problem);
         Ok((response, classified))
@@ -521,13 +526,13 @@ impl HttpConnection {
             operation_placeholder_value(&endpoint, operation, (version, self.request_id), name)
         };
         let Some(target) = request.request.target.fill_url(name) else {
-            let what = "a key could not be sent";
+            let kind = ProblemKind::UnsendableKey;
             let detail = format!(
                 "the path of a URL cannot carry the key {:?}; use other keys, or put `{{key}}` into the query or the body",
                 operation.key_name()
             );
             let refusal = Attempt::Refused(detail.clone());
-            self.problems.push(ClientProblem { what, detail, effect: ProblemEffect::Inconclusive });
+            self.problems.push(ClientProblem { kind, detail, effect: ProblemEffect::Inconclusive });
             return Err(refusal);
         };
         let line = (&request.request.method, target);
@@ -549,15 +554,17 @@ impl HttpConnection {
             match error {
                 // Without a connection, the request cannot have reached the node.
                 ExchangeError::Http(error) if error.is_connect() => {
-                    Attempt::Elsewhere { leader: None, why: NO_CONNECTION.into() }
+                    Attempt::Elsewhere { leader: None, why: ErrorCode::NoConnection.into() }
                 }
                 ExchangeError::Https(SendError::NotConnected(_)) => {
-                    Attempt::Elsewhere { leader: None, why: NO_CONNECTION.into() }
+                    Attempt::Elsewhere { leader: None, why: ErrorCode::NoConnection.into() }
                 }
                 ExchangeError::Https(SendError::NotSent(why)) => {
-                    Attempt::Elsewhere { leader: None, why: format!("{NO_CONNECTION}: {why}") }
+                    Attempt::Elsewhere { leader: None, why: ErrorCode::NoConnection.because(why) }
                 }
-                ExchangeError::Http(error) if error.is_timeout() => Attempt::Unsure(TIMEOUT.into()),
+                ExchangeError::Http(error) if error.is_timeout() => {
+                    Attempt::Unsure(ErrorCode::Timeout.into())
+                }
                 error => Attempt::Unsure(error.to_string()),
             }
         })

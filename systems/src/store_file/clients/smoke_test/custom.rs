@@ -6,14 +6,13 @@ use std::time::Instant;
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 use rashomon_checker::history::Value;
-use rashomon_harness::internal::client::TIMEOUT;
+use rashomon_harness::internal::operation::error_code::ErrorCode;
 use rashomon_harness::internal::workload::Generator;
 use rashomon_harness::operation::{Operation, Outcome};
 use rashomon_harness::plan::Plan;
 use rashomon_harness::system::{Client, SystemError};
 
 use super::{RETRY_DELAY, SMOKE_TEST_KEY, setup_error};
-use crate::store_file::clients::client_program::CLIENT_ERROR_PREFIX;
 
 /// Number of operations to request from the generator.
 const SAMPLE_SIZE: usize = 30;
@@ -61,8 +60,8 @@ pub(crate) async fn run(
         else {
             break;
         };
-        client_errors += u32::from(why.starts_with(CLIENT_ERROR_PREFIX));
-        if why != TIMEOUT || reason.is_empty() {
+        client_errors += u32::from(ErrorCode::ClientProgram.matches(&why));
+        if !ErrorCode::Timeout.matches(&why) || reason.is_empty() {
             reason = format!("`{}`: {why}", operation.f);
         }
         if client_errors == 3 || Instant::now() > deadline {
@@ -74,7 +73,7 @@ pub(crate) async fn run(
     for (f, operation) in functions {
         if let Outcome::Fail(why) | Outcome::Info(why) =
             client.perform(&on_fresh_key(operation)).await.outcome
-            && why.starts_with(CLIENT_ERROR_PREFIX)
+            && ErrorCode::ClientProgram.matches(&why)
         {
             return Err(setup_error(&format!("`{f}`: {why}")));
         }

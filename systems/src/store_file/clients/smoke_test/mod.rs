@@ -17,14 +17,13 @@ use std::time::{Duration, Instant};
 
 use rashomon_checker::history::Value;
 use rashomon_checker::internal::history::mismatch;
-use rashomon_harness::internal::client::TIMEOUT;
+use rashomon_harness::internal::operation::error_code::ErrorCode;
 use rashomon_harness::internal::operation::transaction::{Step, TRANSACTION, steps};
 use rashomon_harness::internal::system::missing_operation::MissingOperation;
 use rashomon_harness::operation::{Operation, Outcome};
 use rashomon_harness::plan::{Plan, WorkloadName};
 use rashomon_harness::system::{Client, Cluster, SystemError};
 
-use super::client_program::CLIENT_ERROR_PREFIX;
 use crate::store_file::nodes::cluster::StoreFileCluster;
 use survey::Survey;
 
@@ -286,12 +285,12 @@ impl SmokeTest<'_> {
                 Outcome::Fail(why) | Outcome::Info(why) => why,
             };
             // An earlier error from the node is more informative than a final timeout.
-            if why != TIMEOUT || last_error.is_empty() {
+            if !ErrorCode::Timeout.matches(&why) || last_error.is_empty() {
                 last_error = why;
             }
-            let is_client_error = last_error.starts_with(CLIENT_ERROR_PREFIX);
+            let is_client_error = ErrorCode::ClientProgram.matches(&last_error);
             attempts_left -= i32::from(is_client_error);
-            let is_rejection = !is_client_error && last_error != TIMEOUT;
+            let is_rejection = !is_client_error && !ErrorCode::Timeout.matches(&last_error);
             if key == Key::Absent && is_rejection && self.workload.can_avoid_absent_keys() {
                 let was_serving = trial.key > 0;
                 if self.reads_only_written_keys(&mut trial).await {
@@ -506,7 +505,6 @@ fn setup_error(why: &str) -> SystemError {
 mod tests {
     use std::collections::BTreeMap;
 
-    use rashomon_harness::internal::client::TIMEOUT;
     use rashomon_harness::internal::system::missing_operation::MissingOperation;
     use rashomon_harness::operation::Answer;
     use rashomon_harness::plan::WorkloadName;
@@ -672,10 +670,10 @@ mod tests {
     async fn absent_keys_are_found_unreadable_even_if_some_reads_end_in_a_timeout() {
         for errors in [
             vec!["404"],
-            vec!["404", TIMEOUT],
-            vec![TIMEOUT, "404"],
-            vec!["404", TIMEOUT, TIMEOUT],
-            vec![TIMEOUT, TIMEOUT, "404"],
+            vec!["404", ErrorCode::Timeout.as_str()],
+            vec![ErrorCode::Timeout.as_str(), "404"],
+            vec!["404", ErrorCode::Timeout.as_str(), ErrorCode::Timeout.as_str()],
+            vec![ErrorCode::Timeout.as_str(), ErrorCode::Timeout.as_str(), "404"],
         ] {
             let mut client = MockClient { absent_errors: errors.clone(), ..MockClient::default() };
             let (deadline, mut survey) = (Instant::now() + JOINING_TIMEOUT, Survey::default());
@@ -698,7 +696,7 @@ mod tests {
         };
         let missing = vec![MissingOperation::AbsentRead("404".into())];
         assert_eq!(run_with(["no leader", "404"]).await, Ok(missing));
-        let hung = run_with(["no leader", TIMEOUT]).await;
+        let hung = run_with(["no leader", ErrorCode::Timeout.as_str()]).await;
         assert!(hung.unwrap_err().ends_with("no read succeeds: timeout"));
     }
 

@@ -29,7 +29,7 @@ use super::ports::Ports;
 use super::roles::Role;
 use super::settings::{self, CLOCKS_SETTING};
 use super::template::{ListFormat, MemberScope, NodeScope, Template};
-use super::validation::{locate_error, place_of};
+use super::validation::place_of;
 use super::vary::SettingValues;
 use crate::cluster::monitor::rules::{ExpectedExit, Pattern, Rules};
 use crate::store_file::clients::custom_workloads::{CustomOperation, Workload};
@@ -454,7 +454,8 @@ impl File {
             File { port_place: place_of("port", path, text), ..Self::parse(text, settings)? };
         file.check_files(path, text)?;
         let file = file.with_services(directory, settings, text)?;
-        let workloads = file.command_workloads(directory).map_err(|why| locate_error(why, text))?;
+        let workloads =
+            file.command_workloads(directory).map_err(|mistake| mistake.locate(text))?;
         Ok((file, workloads))
     }
 

@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use rashomon_checker::history::Value;
-use rashomon_harness::internal::client::TIMEOUT;
+use rashomon_harness::internal::operation::error_code::ErrorCode;
 use rashomon_harness::internal::operation::transaction::{Step, TRANSACTION};
 use rashomon_harness::internal::system::missing_operation::MissingOperation;
 use rashomon_harness::operation::{Operation, Outcome};
@@ -17,7 +17,6 @@ use rashomon_harness::plan::WorkloadName;
 use rashomon_harness::system::Client;
 
 use super::{SMOKE_TEST_KEY, WriteReadCheck, collections};
-use crate::store_file::clients::client_program::CLIENT_ERROR_PREFIX;
 
 /// Number of rejections in a row after which the survey starts.
 const REJECTIONS_BEFORE_SURVEY: u32 = 2;
@@ -144,10 +143,12 @@ impl Survey {
         let outcome = client.perform(operation).await.outcome;
         let rejection = match &outcome {
             // Some programs exit when they get an operation that they do not know.
-            Outcome::Fail(why) | Outcome::Info(why) if why.starts_with(CLIENT_ERROR_PREFIX) => {
+            Outcome::Fail(why) | Outcome::Info(why) if ErrorCode::ClientProgram.matches(why) => {
                 Some(why.clone())
             }
-            Outcome::Fail(why) if why != TIMEOUT && started.elapsed() < self.slow_failure => {
+            Outcome::Fail(why)
+                if !ErrorCode::Timeout.matches(why) && started.elapsed() < self.slow_failure =>
+            {
                 Some(why.clone())
             }
             _ => None,
@@ -170,7 +171,7 @@ impl Survey {
         // If the workload's write works, its other operations are probably only late, as when a
         // queue is still empty. They get the full time, unless the error is explicit.
         let is_conclusive = is_past_deadline
-            || why.starts_with(CLIENT_ERROR_PREFIX)
+            || ErrorCode::ClientProgram.matches(&why)
             || LACK_PHRASES.iter().any(|phrase| why.to_lowercase().contains(phrase));
         let is_own = |probe: &Probe| probe.workload.name == workload.name;
         let mut suspects: Vec<_> =

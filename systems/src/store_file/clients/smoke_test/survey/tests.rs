@@ -1,6 +1,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
-use rashomon_harness::internal::client::TIMEOUT;
+use rashomon_harness::internal::operation::error_code::ErrorCode;
 use rashomon_harness::internal::system::missing_operation::MissingOperation;
 use rashomon_harness::operation::Answer;
 use rashomon_harness::plan::WorkloadName;
@@ -102,7 +102,7 @@ async fn each_missing_operation_of_each_workload_is_found() {
             // Only an error that does not say what is wrong may take until the deadline.
             for (outcome, time) in [
                 (rejection("Unknown operation"), AMPLE_TIME),
-                (Outcome::Info(format!("{CLIENT_ERROR_PREFIX}exited")), AMPLE_TIME),
+                (Outcome::Info(format!("{} exited", ErrorCode::ClientProgram)), AMPLE_TIME),
                 (rejection("no"), Duration::from_secs(3)),
             ] {
                 cases.spawn(async move {
@@ -202,7 +202,7 @@ async fn nothing_is_missing_without_a_rejection_and_a_write_that_works() {
     let (register, time) = (WorkloadName::default(), Duration::from_millis(300));
     let nothing_works = survey(register, time, |_, _| Some(rejection("unsupported"))).await;
     assert_eq!(nothing_works, (false, BTreeMap::new()));
-    for outcome in [rejection(TIMEOUT), Outcome::Info("unsupported".into())] {
+    for outcome in [rejection(ErrorCode::Timeout.as_str()), Outcome::Info("unsupported".into())] {
         let defect = move |it: &Operation, _| (&*it.f == "write").then(|| outcome.clone());
         assert_eq!(survey(register, time, defect).await, (false, BTreeMap::new()));
     }
