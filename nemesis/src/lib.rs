@@ -25,7 +25,7 @@ pub mod internal;
 pub use language::action::Action;
 pub use language::fault::file_fault::FileFault;
 pub use language::fault::link_fault::{LinkFault, Rate};
-pub use language::fault::node_fault::{NodeFault, Part, Percent};
+pub use language::fault::node_fault::{Jump, NodeFault, Part, Percent};
 pub use language::fault::shutdown::Shutdown;
 pub use language::grudge::{Block, Direction, Grudge};
 pub use language::nodes::Node;

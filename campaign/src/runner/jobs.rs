@@ -14,8 +14,9 @@ use rashomon_harness::internal::planning::request::{Nemesis, Request};
 use rashomon_harness::plan::Plan;
 use rashomon_harness::system::System;
 use rashomon_nemesis::internal::language::fault::Fault;
-use rashomon_nemesis::internal::language::schedule::Step;
-use rashomon_nemesis::{FaultKind, FaultPlan, NodeFault, Schedule};
+use rashomon_nemesis::internal::language::schedule::draft::Draft;
+use rashomon_nemesis::internal::language::schedule::step::Step;
+use rashomon_nemesis::{FaultKind, FaultPlan, NodeFault};
 use rashomon_search::campaign::basis::Basis;
 use rashomon_search::campaign::log::Loaded;
 use rashomon_search::campaign::plan::{Part, Plan as Campaign};
@@ -123,7 +124,8 @@ pub fn has_all_faults_by_default(directory: &Path, has_schedule: bool) -> bool {
 /// Returns whether the runs of `request` need real volumes. A power loss is simulated even for
 /// root, but a full disk is not.
 pub fn needs_disks(request: &Request) -> bool {
-    let fills_disk = |step: &Step| matches!(step.fault, Fault::Node(NodeFault::FullDisk, _));
+    let fills_disk =
+        |step: &Step| matches!(step.fault(), Some(Fault::Node(NodeFault::FullDisk, _)));
     match &request.nemesis {
         Some(Nemesis::Schedule(schedule)) => schedule.steps().iter().any(fills_disk),
         Some(Nemesis::Kinds(kinds)) => {
@@ -187,7 +189,7 @@ pub fn build_live_run_plan(
         };
         let lines = run
             .library_walks(store.properties().admin_actions, &mut stream(seed, Stream::LinkFault));
-        let schedule = Schedule::of_lines(seed, &lines, (false, None));
+        let schedule = Draft::new(seed, lines).expand();
         plan.faults = FaultPlan::Given(schedule.ok_or("--time-limit is too long for a walk")?);
     }
     Ok(plan)

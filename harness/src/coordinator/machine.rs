@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use rashomon_nemesis::Node;
 use rashomon_nemesis::internal::language::fault::node_fault::KeptFaults;
-use rashomon_nemesis::internal::language::schedule::Step;
+use rashomon_nemesis::internal::language::schedule::step::Step;
 
 use super::clients::Clients;
 use super::effects::{Alarm, Effect, Input, Query};

@@ -17,8 +17,8 @@ use rashomon_checker::internal::verdict::finding::Finding;
 use rashomon_checker::internal::verdict::guarantees::assumptions::UNSTATED_CLOCKS;
 use rashomon_checker::internal::verdict::run_markers;
 use rashomon_nemesis::internal::language::action::Resolved;
-use rashomon_nemesis::internal::language::directive::Directive;
 use rashomon_nemesis::internal::language::fault::Fault;
+use rashomon_nemesis::internal::language::schedule::step::Step;
 use rashomon_nemesis::{Action, Node, Schedule, Shutdown};
 use serde::{Deserialize, Serialize};
 
@@ -190,17 +190,17 @@ impl FaultSpan {
     /// after its `then`, which is recorded like the fault of a step without a crash point.
     pub fn step_in(&self, schedule: &Schedule) -> Option<usize> {
         let due = schedule.steps().partition_point(|it| it.at.as_nanos() <= self.from_ns.into());
-        let mut steps = schedule.steps()[..due].iter().enumerate().rev();
-        let found = if let Some(fault) = self.requested_fault() {
-            steps.find(|(index, step)| schedule.directive(*index).is_none() && step.fault == fault)
-        } else {
-            // The fault of a directive is recorded with the whole text of its step.
-            let own: Schedule = self.asked.parse().ok()?;
-            let (directive, own): (&Directive, _) = (own.directive(0)?, own.steps().first()?);
-            steps
-                .find(|(index, step)| schedule.directive(*index) == Some(directive) && *step == own)
-        };
-        found.map(|(index, _)| index)
+        let mut steps = schedule.steps()[..due].iter();
+        if let Some(fault) = self.requested_fault() {
+            return steps.rposition(|step| !step.is_directive() && step.fault() == Some(&fault));
+        }
+        // A directive is recorded with the whole text of its step.
+        let own = self
+            .asked
+            .parse()
+            .ok()
+            .filter(|own: &Step| own.is_directive() || own.wait().is_some())?;
+        steps.rposition(|step| *step == own)
     }
 
     /// Returns the number of steps at the end of the sequence that did not begin, if this is the
@@ -511,7 +511,7 @@ mod tests {
     use rashomon_checker::internal::history::event::Event;
     use rashomon_nemesis::Schedule;
     use rashomon_nemesis::internal::language::action::Resolved;
-    use rashomon_nemesis::internal::language::directive::Directive;
+    use rashomon_nemesis::internal::language::schedule::step::StepKind;
 
     use super::*;
 
@@ -572,13 +572,13 @@ mod tests {
             .parse()
             .unwrap();
         for (index, step) in schedule.steps().iter().enumerate() {
-            let text = schedule.step_text(index).unwrap();
-            let entry = match schedule.directive(index) {
-                None if !step.fault.is_injection() => continue,
-                None => injected(1, &resolved(&step.fault.to_string(), "kill n1")),
-                Some(Directive::Admin { .. }) => directive_entry(1, ADMIN, &text, None, ""),
-                Some(Directive::When(_)) => directive_entry(1, CRASH_POINT, &text, None, ""),
-                Some(_) => directive_entry(1, CUSTOM, &text, None, ""),
+            let text = step.to_string();
+            let entry = match &step.kind {
+                StepKind::Heal { .. } => continue,
+                StepKind::Fault(fault) => injected(1, &resolved(&fault.to_string(), "kill n1")),
+                StepKind::Admin { .. } => directive_entry(1, ADMIN, &text, None, ""),
+                StepKind::CrashPoint(_) => directive_entry(1, CRASH_POINT, &text, None, ""),
+                _ => directive_entry(1, CUSTOM, &text, None, ""),
             };
             let span = faults(&[event(0, entry)]).remove(0);
             let from_ns = u64::try_from(step.at.as_nanos()).unwrap();

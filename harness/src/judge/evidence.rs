@@ -197,8 +197,7 @@ fn requests_faults(faults: &FaultPlan) -> bool {
     match faults {
         FaultPlan::Drawn { .. } => !faults.kinds().0.is_empty(),
         FaultPlan::Given(schedule) => {
-            schedule.directives().next().is_some()
-                || schedule.steps().iter().any(|step| step.fault.is_injection())
+            schedule.has_directives() || schedule.steps().iter().any(|step| step.is_injection())
         }
     }
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use rashomon_checker::History;
 use rashomon_checker::internal::history::operation::Outcome;
 use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
-use rashomon_nemesis::internal::language::directive::Directive;
+use rashomon_nemesis::internal::language::schedule::step::Step;
 use rashomon_nemesis::{FaultKind, FileFault, Schedule};
 
 use crate::events::failover::Failover;
@@ -134,15 +134,16 @@ pub(super) fn ineffective_faults(results: &Results) -> Option<Note> {
     let mut verbs: BTreeSet<&str> = injected.clone().map(|(verb, _)| verb).collect();
     if let Some(schedule) = results.plan.faults.explicit_schedule() {
         // The crash of an `at start` step is recorded only as its crash point.
-        let crash_at_start =
-            faults.iter().find(|fault| fault.took_effect && fault.asked.starts_with("at start "));
-        let is_done = |index: usize| match schedule.directive(index) {
-            Some(Directive::When(when)) => when.is_first_start && crash_at_start.is_some(),
-            _ => false,
-        };
-        let steps = schedule.steps().iter().enumerate();
-        let scheduled = steps.filter(|(index, _)| !is_done(*index)).map(|(_, step)| &step.fault);
-        verbs.extend(scheduled.filter(|fault| fault.is_injection()).map(|fault| fault.verb()));
+        let is_first_start =
+            |step: &Step| step.crash_point().is_some_and(|when| when.is_first_start);
+        let has_crashed_at_start = faults.iter().any(|fault| {
+            fault.took_effect && fault.asked.parse().is_ok_and(|step| is_first_start(&step))
+        });
+        for step in schedule.steps() {
+            if step.is_injection() && !(has_crashed_at_start && is_first_start(step)) {
+                verbs.insert(step.verb());
+            }
+        }
     } else {
         let requested = faults.iter().filter_map(FaultSpan::requested_fault);
         let ran: BTreeSet<FaultKind> =

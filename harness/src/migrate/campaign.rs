@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::command::{upgrade_command, upgrade_kinds};
 use super::verbs::upgrade_schedule;
-use super::{JsonObject, change_text, elements, for_each_object, prose};
+use super::{JsonObject, change_text, elements, for_each_object, prose, timeline};
 
 /// Converts a `campaign.json`. A campaign is resumed only if its commands equal those that are
 /// printed now, so their verbs are converted too.
@@ -49,6 +49,9 @@ pub fn upgrade_line(line: &mut Value) {
     for_each_object(hunt, &|object| {
         change_text(object.get_mut("action"), upgrade_schedule);
         change_text(object.get_mut("anomaly"), upgrade_anomaly);
+        if object.contains_key("steps") {
+            timeline::upgrade(object);
+        }
         if object.contains_key("activity") {
             upgrade_drill(object);
         }

@@ -10,7 +10,7 @@
 //! |---|---|
 //! | `plan`, [`scenario`], `results` | those of one run |
 //! | [`history`] | the fault events of a history |
-//! | [`campaign`] | the plans and logs of campaigns and hunts, and campaign files |
+//! | [`campaign`], `timeline` | the plans and logs of campaigns and hunts, and campaign files |
 //! | [`comparison`], [`shards`] | `comparison.json`, and the results of `--shard` |
 //! | `inputs` | the saved copies of a project's files |
 //! | `known_issues` | files of known issues |
@@ -35,6 +35,7 @@ pub mod scenario;
 pub mod shards;
 #[cfg(test)]
 mod tests;
+mod timeline;
 pub mod verbs;
 
 use std::borrow::Cow;

@@ -268,7 +268,7 @@ fn a_hunts_steps_drills_and_anomalies_get_their_current_names() {
     } });
     let hunt = &upgraded_once(line, campaign::upgrade_line)["hunt"];
     assert_eq!(hunt["choices"]["faults"], json!(["clock-drift", "kill"]));
-    assert_eq!(hunt["steps"][0]["action"], "clock-drift n1 at 25%");
+    assert_eq!(hunt["steps"][0], "at 1000ms clock-drift n1 at 25%");
     assert_eq!(
         hunt["weaknesses"],
         json!([{ "anomaly": "lost writes" }, { "anomaly": "pram violated" }])

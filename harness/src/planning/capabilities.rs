@@ -6,10 +6,10 @@
 use std::num::NonZeroU16;
 
 use rashomon_checker::internal::verdict::finding::FindingKind;
-use rashomon_nemesis::internal::language::directive::Directive;
 use rashomon_nemesis::internal::language::fault::Fault;
-use rashomon_nemesis::internal::language::schedule::Step;
 use rashomon_nemesis::internal::language::schedule::random::disk_faults::DiskFaults;
+use rashomon_nemesis::internal::language::schedule::step::Step;
+use rashomon_nemesis::internal::language::schedule::step::StepKind;
 use rashomon_nemesis::internal::os::tool::{self, can_mount_volumes};
 use rashomon_nemesis::{
     FaultKind, FaultKinds, FaultPlan, LinkFault, Node, NodeFault, Schedule, Shutdown,
@@ -225,11 +225,12 @@ impl Capabilities {
     /// # Errors
     /// Names the first step that cannot.
     pub fn check_faults_of_any(stores: &[Self], schedule: &Schedule) -> Result<(), Unsuitable> {
-        for (index, step) in schedule.steps().iter().enumerate() {
+        for step in schedule.steps() {
+            let Some(fault) = step.fault() else { continue };
             let reasons: Option<Vec<String>> =
-                stores.iter().map(|store| store.why_unsupported(&step.fault)).collect();
+                stores.iter().map(|store| store.why_unsupported(fault)).collect();
             if let Some(reasons) = reasons {
-                let text = schedule.step_with_names(index);
+                let text = schedule.step_with_names(step);
                 return Err(Unsuitable(format!("--schedule: `{text}`: {}", reasons.join("; "))));
             }
         }
@@ -254,20 +255,19 @@ impl Capabilities {
         let simulates_power_loss = self.can_trace()
             && !self.machine.has_volumes
             && schedule
-                .steps()
-                .iter()
-                .any(|step| matches!(step.fault, Fault::Shutdown(Shutdown::PowerLoss, _)));
-        if schedule.allows_async_io() && simulates_power_loss {
+                .faults()
+                .any(|fault| matches!(fault, Fault::Shutdown(Shutdown::PowerLoss, _)));
+        if schedule.settings().allows_async_io && simulates_power_loss {
             return Err(Unsuitable(
                 "--schedule: `allow async-io` hides writes from a simulated `power-loss`; remove \
                  one of them, or run as root, which gives each node a real disk"
                     .into(),
             ));
         }
-        for directive in schedule.directives() {
-            let (kind, action, actions) = match directive {
-                Directive::Admin { action, .. } => ("admin action", action, &self.admin_actions),
-                Directive::Inject { fault, .. } => ("custom fault", fault, &self.custom_faults),
+        for step in schedule.steps() {
+            let (kind, action, actions) = match &step.kind {
+                StepKind::Admin { action, .. } => ("admin action", action, &self.admin_actions),
+                StepKind::Custom { fault, .. } => ("custom fault", fault, &self.custom_faults),
                 _ => continue,
             };
             if !actions.contains(action) {
@@ -361,7 +361,7 @@ impl Capabilities {
             notes.push(Note::new(NoteKind::Scope, text));
         }
         let FaultPlan::Given(schedule) = &plan.faults else { return notes };
-        for fault in schedule.steps().iter().map(|step| &step.fault) {
+        for fault in schedule.faults() {
             let Some(why) = self.why_unsupported(fault) else { continue };
             let note =
                 Note::setup(fault.verb(), format!("`{}` is not tested: {why}", fault.verb()));
@@ -383,10 +383,8 @@ impl Capabilities {
                 && self.why_unsupported(fault).is_none()
                 && (is_listed || self.hosting == Hosting::Sandbox)
         };
-        let is_tested = |(number, step): (usize, Step)| {
-            let directive = plan.faults.directive(number);
-            directive.is_some_and(|it| !matches!(it, Directive::Wait(_))) || can_act(&step.fault)
-        };
+        let is_tested =
+            |(_, step): (usize, Step)| step.is_directive() || step.fault().is_some_and(can_act);
         (!plan.faults.steps().any(is_tested)).then_some(FindingKind::NoEffectiveFault)
     }
 }

@@ -347,14 +347,15 @@ pub fn check_schedule(
 ) -> Result<(), Unsuitable> {
     let unsuitable = |why: String| Unsuitable(format!("--schedule: {why}"));
     schedule.check(nodes).map_err(|error| unsuitable(error.to_string()))?;
-    for (index, step) in schedule.steps().iter().enumerate() {
-        let text = || schedule.step_with_names(index);
+    for step in schedule.steps() {
+        let text = || schedule.step_with_names(step);
         if step.at > time_limit {
             return Err(unsuitable(format!("`{}` is scheduled after the time limit", text())));
         }
-        let is_supported = match step.fault {
-            Fault::Transfer(_) => profile.hands_over || profile.changes_members,
-            _ => !step.fault.is_reconfiguration() || profile.changes_members,
+        let is_supported = match step.fault() {
+            Some(Fault::Transfer(_)) => profile.hands_over || profile.changes_members,
+            Some(fault) if fault.is_reconfiguration() => profile.changes_members,
+            _ => true,
         };
         if !is_supported {
             return Err(unsuitable(format!(

@@ -19,9 +19,9 @@ pub(crate) async fn inject(
     process: &mut NodeProcess,
     node_fault: NodeFault,
 ) -> Result<bool, InjectError> {
-    match (node_fault, node_fault.jump_ns()) {
-        (_, Some(ns)) => change_clock(process, |clock| clock.jump(ns)).await,
-        (NodeFault::ClockDrift(rate), _) => change_clock(process, |clock| clock.drift(rate)).await,
+    match node_fault {
+        NodeFault::ClockJump(jump) => change_clock(process, |clock| clock.jump(jump.ns)).await,
+        NodeFault::ClockDrift(rate) => change_clock(process, |clock| clock.drift(rate)).await,
         _ => Err(InjectError::Deaf(node_fault)),
     }
 }
@@ -109,12 +109,14 @@ mod tests {
     use crate::inject::processes::child::SpawnEnvironment;
     use crate::inject::processes::process::Launch;
     use crate::inject::supervisor::Supervisor;
+    use crate::language::fault::node_fault::Jump;
     use crate::language::nodes::Node;
 
     #[tokio::test]
     async fn a_jump_in_either_direction_outlasts_the_shell_that_launches_a_node() {
         let hour = Duration::from_secs(3_600);
-        for jump in [NodeFault::ClockJump(hour), NodeFault::jump_back(hour)] {
+        for size in [Jump::ahead(hour), Jump::back(hour)] {
+            let jump = NodeFault::ClockJump(size);
             let directory = tempfile::tempdir().unwrap();
             let (data, log) = (directory.path().join("data"), directory.path().join("log"));
             let args = vec!["-c".into(), "read go; exec cat".into()];
@@ -130,7 +132,7 @@ mod tests {
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
             let clock = crate::inject::clock::ProcessClock::of(process.pid().unwrap()).unwrap();
-            assert_eq!(clock.ahead_ns().ok(), jump.jump_ns());
+            assert_eq!(clock.ahead_ns().ok(), Some(size.ns));
         }
     }
 
@@ -147,7 +149,7 @@ mod tests {
             let mut process = NodeProcess::start_in(Node(1), launch, environment).unwrap();
             while process.exited().unwrap().is_none() {
                 if round % 4 < 2 {
-                    inject(&mut process, NodeFault::ClockJump(Duration::from_secs(1)))
+                    inject(&mut process, NodeFault::ClockJump(Jump::ahead(Duration::from_secs(1))))
                         .await
                         .unwrap();
                 }
@@ -165,7 +167,11 @@ mod tests {
         let launch = Launch { program: "/bin/sh".into(), args, data, log };
         let environment = SpawnEnvironment::default();
         let mut process = NodeProcess::start_in(Node(1), launch, environment).unwrap();
-        assert!(!inject(&mut process, NodeFault::ClockJump(Duration::from_secs(1))).await.unwrap());
+        assert!(
+            !inject(&mut process, NodeFault::ClockJump(Jump::ahead(Duration::from_secs(1))))
+                .await
+                .unwrap()
+        );
     }
 
     #[tokio::test]
@@ -188,7 +194,11 @@ mod tests {
         process.send_line("first").await.unwrap();
         assert!(echoes("first", 3_000).await);
         process.pause().await.unwrap();
-        assert!(inject(&mut process, NodeFault::ClockJump(Duration::from_secs(1))).await.unwrap());
+        assert!(
+            inject(&mut process, NodeFault::ClockJump(Jump::ahead(Duration::from_secs(1))))
+                .await
+                .unwrap()
+        );
         process.send_line("second").await.unwrap();
         assert!(!echoes("second", 20).await, "the clock fault resumed the process");
         process.resume().unwrap();

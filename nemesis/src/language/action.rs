@@ -97,7 +97,7 @@ impl Action {
             Action::Retire(set) => Fault::Retire(nodes(set)),
             Action::Transfer(set) => Fault::Transfer(nodes(set)),
             Action::Node(node_fault, set) => Fault::Node(*node_fault, nodes(set)),
-            Action::Cure(part) => Fault::Cure(*part),
+            Action::Cure(part) => Fault::Cure(*part, None),
             Action::File(file_fault, set) => Fault::File(*file_fault, nodes(set)),
         }
     }
@@ -122,7 +122,8 @@ impl Action {
             Fault::Retire(set) => Action::Retire(concrete_nodes(&set)?),
             Fault::Transfer(set) => Action::Transfer(concrete_nodes(&set)?),
             Fault::Node(node_fault, set) => Action::Node(node_fault, concrete_nodes(&set)?),
-            Fault::Cure(part) => Action::Cure(part),
+            Fault::Cure(part, None) => Action::Cure(part),
+            Fault::Cure(_, Some(_)) => return None,
             Fault::File(file_fault, set) => Action::File(file_fault, concrete_nodes(&set)?),
         })
     }

@@ -72,7 +72,6 @@ fn parse_decimal_exactly(number: &str, unit: u64) -> Option<Duration> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::language::directive::Directive;
     use crate::language::schedule::Schedule;
     use crate::language::syntax::TextDuration;
 
@@ -107,7 +106,7 @@ mod tests {
             assert_eq!(schedule(format!("at {text} heal")).steps()[0].at, time);
             assert_eq!(schedule(format!("at 0s pause n1 for {text}")).steps()[1].at, time);
             let held = schedule(format!("when n1 enters f hold {text} then continue"));
-            assert!(matches!(held.directive(0), Some(Directive::When(when)) if when.hold == time));
+            assert!(held.steps()[0].crash_point().is_some_and(|when| when.hold == time));
             if time.as_millis() > 0 {
                 let repeated = schedule(format!("every {text} until {text} heal"));
                 assert_eq!(repeated.steps()[0].at.as_millis(), time.as_millis(), "{text}");

@@ -2,7 +2,6 @@
 //! I/O.
 
 pub mod action;
-pub mod directive;
 pub mod duration;
 pub mod fault;
 pub(crate) mod grudge;

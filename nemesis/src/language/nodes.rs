@@ -120,8 +120,10 @@ pub enum Pick {
     /// The leader, or a random node if the leader is not known.
     Leader,
     /// This many random nodes, chosen among those that the fault does not already target. If fewer
-    /// are left, all of them. Very high counts encode a [`Role`].
+    /// are left, all of them.
     Random(u16),
+    /// The nodes that are in a certain state, such as `victim`.
+    Role(Role),
     /// A random minority: the largest number of nodes that is less than half of the cluster.
     Minority,
     /// A random majority: the smallest number of nodes that is more than half of the cluster.
@@ -157,12 +159,10 @@ impl Pick {
         match self {
             Pick::Node(_) | Pick::Everyone => 0,
             Pick::Leader => 1,
-            Pick::Random(_) | Pick::Minority | Pick::Majority => match Role::of(self) {
-                Some(Role::Victim) => 2,
-                Some(Role::Stalest) => 3,
-                Some(Role::Others | Role::Followers) => 4,
-                Some(Role::Follower) | None => 5,
-            },
+            Pick::Role(Role::Victim) => 2,
+            Pick::Role(Role::Stalest) => 3,
+            Pick::Role(Role::Others | Role::Followers) => 4,
+            Pick::Role(Role::Follower) | Pick::Random(_) | Pick::Minority | Pick::Majority => 5,
             Pick::Rest => 6,
         }
     }
@@ -174,10 +174,8 @@ impl Pick {
         let roles = Role::ALL.map(|(role, word)| (Pick::from(role), word));
         let selector = roles.iter().chain(&SELECTORS).find(|it| cursor.consume_selector(it.1));
         match selector {
-            Some((Pick::Random(0), _)) => {
-                let pick = Pick::Random(cursor.parse_number("a number of nodes, such as `1`")?);
-                // Every count beyond the cluster's size selects the same nodes.
-                Ok(Role::of(pick).map_or(pick, |_| Pick::Random(u16::MAX)))
+            Some((Pick::Random(_), _)) => {
+                Ok(Pick::Random(cursor.parse_number("a number of nodes, such as `1`")?))
             }
             Some((pick, _)) => Ok(*pick),
             None => {
@@ -198,10 +196,8 @@ impl fmt::Display for Pick {
         match self {
             Pick::Node(node) => node.fmt(f),
             Pick::Leader => f.write_str("leader"),
-            Pick::Random(count) => match Role::of(*self) {
-                Some(role) => f.write_str(role.keyword()),
-                None => write!(f, "random {count}"),
-            },
+            Pick::Random(count) => write!(f, "random {count}"),
+            Pick::Role(role) => f.write_str(role.keyword()),
             Pick::Minority => f.write_str("minority"),
             Pick::Majority => f.write_str("majority"),
             Pick::Everyone => f.write_str("everyone"),
@@ -336,7 +332,7 @@ impl<'a> NodeSetResolver<'a> {
             !spared.contains(node)
                 || pick == Pick::Rest && is_partition
                 // A spared node is a victim only if a step has named it.
-                || Role::of(pick) == Some(Role::Victim) && victims.contains(node)
+                || pick == Pick::Role(Role::Victim) && victims.contains(node)
         };
         let free = || Vec::from_iter(self.pool.difference(selected).copied().filter(is_eligible));
         let exposed = || Cluster { nodes: self.exposed_members(), ..Cluster::new(0) };
@@ -345,10 +341,8 @@ impl<'a> NodeSetResolver<'a> {
             Pick::Everyone => self.pool.difference(spared).copied().collect(),
             Pick::Rest => free(),
             Pick::Leader => self.leader_or_random_node(&free()).into_iter().collect(),
-            Pick::Random(count) => match Role::of(pick) {
-                Some(role) => self.resolve_role(role, free()),
-                None => self.sample(&free(), usize::from(count)),
-            },
+            Pick::Random(count) => self.sample(&free(), usize::from(count)),
+            Pick::Role(role) => self.resolve_role(role, free()),
             Pick::Minority => self.sample(&free(), exposed().minority()),
             Pick::Majority => self.sample(&free(), exposed().majority()),
         }

@@ -4,12 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::language::nodes::{Node, NodeSet, Pick};
 
-/// The count in [`Pick::Random`] that stands for the first role. No cluster has that many nodes.
-const FIRST_CODE: u16 = 0xF000;
-
-/// A selector for the nodes that are in a certain state. Convert it to a [`Pick`] to use it.
+/// A selector for the nodes that are in a certain state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[non_exhaustive]
 pub enum Role {
     /// The nodes that the last step stopped, restarted, cut off or otherwise acted on. Before any
     /// such step, a random node.
@@ -25,7 +21,7 @@ pub enum Role {
 }
 
 impl Role {
-    /// Every role with its keyword, in the order of their codes.
+    /// Every role with its keyword, in the order of the variants.
     pub(crate) const ALL: [(Role, &str); 5] = [
         (Role::Victim, "victim"),
         (Role::Others, "others"),
@@ -34,21 +30,14 @@ impl Role {
         (Role::Followers, "followers"),
     ];
 
-    /// Returns the role that `pick` stands for, if any.
-    pub fn of(pick: Pick) -> Option<Self> {
-        let Pick::Random(code) = pick else { return None };
-        Some(Role::ALL.get(usize::from(code.checked_sub(FIRST_CODE)?))?.0)
-    }
-
     pub(crate) fn keyword(self) -> &'static str {
         Role::ALL[self as usize].1
     }
 }
 
-/// Encodes the role in [`Pick::Random`], because that enum is exhaustive.
 impl From<Role> for Pick {
     fn from(role: Role) -> Self {
-        Pick::Random(FIRST_CODE + role as u16)
+        Pick::Role(role)
     }
 }
 

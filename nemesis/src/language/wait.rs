@@ -22,7 +22,6 @@ use crate::language::syntax::{Cursor, ParseError, display_short_time, parse_jitt
 
 /// A step that delays the rest of the sequence.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-#[non_exhaustive]
 pub struct Wait {
     /// The event that ends the wait early.
     pub event: Option<Event>,
@@ -34,7 +33,6 @@ pub struct Wait {
 
 /// An event that a sequence can wait for.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-#[non_exhaustive]
 pub enum Event {
     /// A leader has been elected since the last step that was not a wait.
     Election,
@@ -65,6 +63,14 @@ impl Wait {
     #[must_use]
     pub fn with_jitter(self, jitter: Duration) -> Wait {
         Wait { jitter: jitter.min(self.time), ..self }
+    }
+
+    /// Returns the nodes whose answer ends the wait, if it waits for one.
+    pub(crate) fn nodes(&self) -> Option<&NodeSet> {
+        match &self.event {
+            Some(Event::Answer(nodes)) => Some(nodes),
+            _ => None,
+        }
     }
 
     /// Returns the longest time to wait. Uses `rng` only if the wait has jitter.

@@ -14,7 +14,7 @@ use rashomon_nemesis::internal::inject::injector::outcome::Outcome;
 use rashomon_nemesis::internal::language::action::Resolved;
 use rashomon_nemesis::internal::language::fault::Fault;
 use rashomon_nemesis::internal::language::nodes::Cluster;
-use rashomon_nemesis::internal::language::schedule::Step;
+use rashomon_nemesis::internal::language::schedule::step::Step;
 use rashomon_nemesis::internal::language::syntax::ParseError;
 use rashomon_nemesis::{Action, FaultKind, FaultKinds, Grudge, LinkFault, Node, Schedule};
 
@@ -220,10 +220,10 @@ proptest! {
         for pair in schedule.steps().chunks(2) {
             let [injection, healing] = pair else { panic!("a fault is never healed") };
             prop_assert!(injection.at < healing.at && healing.at < run);
-            prop_assert!(injection.fault.is_injection());
-            let undo = if injection.fault.verb() == "cut" { Fault::Heal } else { Fault::Restart(None) };
-            prop_assert_eq!(&healing.fault, &undo);
-            injections.push(&injection.fault);
+            prop_assert!(injection.is_injection());
+            let undo = if injection.verb() == "cut" { Fault::Heal } else { Fault::Restart(None) };
+            prop_assert_eq!(healing.fault(), Some(&undo));
+            injections.push(injection.fault().unwrap());
         }
         // The final part of the run is free of faults.
         let last = schedule.steps().last().expect("at least one step").at;
@@ -249,7 +249,7 @@ fn a_20_second_run_has_four_to_six_faults_of_two_to_four_seconds() {
         for pair in schedule.steps().chunks(2) {
             let lasts = pair[1].at - pair[0].at;
             assert!((1900..=4000).contains(&lasts.as_millis()), "{lasts:?} in\n{schedule}");
-            written.insert(pair[0].fault.to_string());
+            written.insert(pair[0].kind.to_string());
         }
     }
     let all = [
@@ -296,7 +296,7 @@ fn each_step_has_its_own_random_stream() {
     let schedule: Schedule = text.parse().expect("a schedule");
     let cluster = Cluster::new(1000);
     let killed = |step: usize| {
-        let fault = &schedule.steps()[step].fault;
+        let fault = schedule.steps()[step].fault().unwrap();
         fault.resolve(&cluster, &mut schedule.rng(step)).expect("no node is named").action
     };
     assert_eq!(killed(0), killed(0));
@@ -380,7 +380,7 @@ fn every_and_for_expand_to_steps() {
     let injections: Vec<u128> = loose
         .steps()
         .iter()
-        .filter(|step| step.fault.is_injection())
+        .filter(|step| step.is_injection())
         .map(|step| step.at.as_millis())
         .collect();
     assert!((8..=20).contains(&injections.len()), "{injections:?}");
@@ -397,15 +397,13 @@ fn every_and_for_expand_to_steps() {
 
 #[test]
 fn scopes_survive_printing_and_editing() {
-    use rashomon_nemesis::internal::language::schedule::Scope;
-
     let text =
         "at 2s steady n1, leader; every 1s until 2s kill leader for 1s; at 0s pause n2 for 9s";
     let schedule: Schedule = text.parse().expect(text);
-    let names: Vec<&str> = schedule.steps().iter().map(|step| step.fault.verb()).collect();
+    let names: Vec<&str> = schedule.steps().iter().map(Step::verb).collect();
     assert_eq!(names, ["pause", "kill", "restart", "steady", "kill", "restart", "resume"]);
-    let starts = [2, 5, 6].map(|end| schedule.scope(end).cloned());
-    assert_eq!(starts, [1, 4, 0].map(|start| Some(Scope::Step(start))));
+    let starts = [2, 5, 6].map(|end| schedule.steps()[end].ends());
+    assert_eq!(starts, [1, 4, 0].map(Some));
     assert_eq!(schedule.to_string().parse(), Ok(schedule.clone()));
     let is_kept = |step: &Step| [0, 2].contains(&step.at.as_secs());
     let edited = schedule.filter_map(|step| is_kept(step).then(|| step.clone()));
@@ -419,7 +417,7 @@ fn unknown_nodes_are_reported_before_the_run() {
     let schedule: Schedule = "at 1s heal; at 2s cut n1 | n2, n9".parse().expect("a schedule");
     let error = schedule.check(5).expect_err("n9 does not exist");
     assert_eq!(error.to_string(), "unknown node n9: the cluster has n1 to n5");
-    let fault = &schedule.steps()[1].fault;
+    let fault = schedule.steps()[1].fault().unwrap();
     assert_eq!(fault.resolve(&Cluster::new(5), &mut schedule.rng(1)), Err(error));
     let growing: Schedule =
         "at 1s add; at 2s kill n6; at 3s add n8; at 4s retire n8".parse().unwrap();

@@ -6,8 +6,8 @@ use std::time::Duration;
 use proptest::prelude::*;
 use rand::Rng;
 use rashomon_nemesis::internal::language::fault::Fault;
-use rashomon_nemesis::internal::language::schedule::Step;
 use rashomon_nemesis::internal::language::schedule::random::swarm::Mixture;
+use rashomon_nemesis::internal::language::schedule::step::Step;
 use rashomon_nemesis::{FaultKind, FaultKinds, FaultPlan, Schedule};
 use serde::{Deserialize, Serialize};
 
@@ -54,11 +54,11 @@ proptest! {
             prop_assert_eq!(plan.rng(number).next_u64(), schedule.rng(number).next_u64());
         }
         let changes = |fault: &Fault| ["add", "remove", "retire"].contains(&fault.verb());
-        let changes = schedule.steps().iter().any(|step| changes(&step.fault));
+        let changes = schedule.faults().any(changes);
         prop_assert_eq!(plan.changes_members(), changes);
         let kinds = plan.kinds().0;
         let injected: BTreeSet<FaultKind> =
-            schedule.steps().iter().filter_map(|step| FaultKind::of(&step.fault)).collect();
+            schedule.steps().iter().filter_map(|step| step.fault().and_then(FaultKind::of)).collect();
         // A plan with restart faults may also contain kills, because it can generate crash loops.
         let has_crash_loops = kinds.contains(&FaultKind::Restart);
         prop_assert!(injected.iter().all(|kind| kinds.contains(kind) || has_crash_loops && *kind == FaultKind::Kill));

@@ -5,9 +5,12 @@ use std::time::Duration;
 
 use proptest::collection::{btree_set, vec};
 use proptest::prelude::*;
+use rashomon_nemesis::Jump;
 use rashomon_nemesis::internal::language::fault::{Fault, Partition, Split};
 use rashomon_nemesis::internal::language::nodes::{Cluster, NodeSet, Pick};
-use rashomon_nemesis::internal::language::schedule::{Step, Trigger};
+use rashomon_nemesis::internal::language::schedule::step::Step;
+use rashomon_nemesis::internal::language::schedule::step::Timing;
+use rashomon_nemesis::internal::language::schedule::step::Trigger;
 use rashomon_nemesis::{
     Direction, FileFault, LinkFault, Node, NodeFault, Part, Percent, Rate, Schedule, Shutdown,
 };
@@ -45,7 +48,7 @@ pub(crate) fn node_fault() -> impl Strategy<Value = NodeFault> {
     let rate = (1u16..=1000).prop_map(|rate| Percent::new(rate).expect("it is in range"));
     prop_oneof![
         Just(NodeFault::Pause),
-        any::<Duration>().prop_map(NodeFault::ClockJump),
+        (-i64::MAX..=i64::MAX).prop_map(|ns| NodeFault::ClockJump(Jump { ns })),
         rate.prop_map(NodeFault::ClockDrift),
         (1u16..100).prop_map(|it| NodeFault::SlowCpu(Percent::new(it).expect("in range"))),
         Just(NodeFault::Squeeze),
@@ -82,7 +85,7 @@ pub(crate) fn fault() -> impl Strategy<Value = Fault> {
         1 => node_set().prop_map(Fault::Retire),
         1 => node_set().prop_map(Fault::Transfer),
         3 => (node_fault(), node_set()).prop_map(|(node_fault, set)| Fault::Node(node_fault, set)),
-        1 => prop::sample::select(&Part::ALL[..]).prop_map(Fault::Cure),
+        1 => (prop::sample::select(&Part::ALL[..]), proptest::option::of(node_set())).prop_map(|(part, set)| Fault::Cure(part, set)),
         1 => (prop::sample::select(&FileFault::ALL[..]), node_set()).prop_map(|(file_fault, set)| Fault::File(file_fault, set)),
     ]
 }
@@ -96,7 +99,10 @@ pub(crate) fn schedule() -> impl Strategy<Value = Schedule> {
     ];
     let trigger = proptest::option::of(trigger);
     let step = (time, trigger, fault());
-    let step = step.prop_map(|(at, trigger, fault)| Step { at, trigger, fault });
+    let step = step.prop_map(|(at, trigger, fault)| Step {
+        timing: trigger.map_or(Timing::Fixed, Timing::Triggered),
+        ..Step::at(at, fault)
+    });
     (any::<u64>(), vec(step, 0..8)).prop_map(|(seed, steps)| Schedule::new(seed, steps))
 }
 

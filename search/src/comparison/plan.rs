@@ -7,7 +7,7 @@ use rashomon_harness::internal::workload::name::WorkloadName;
 use rashomon_harness::internal::workload::script::{Planned, Script};
 use rashomon_harness::plan::Plan;
 use rashomon_harness::system::System;
-use rashomon_nemesis::internal::language::schedule::Step;
+use rashomon_nemesis::internal::language::schedule::step::Step;
 use rashomon_nemesis::{FaultKinds, FaultPlan, Schedule};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};

@@ -14,16 +14,17 @@ use rashomon_harness::internal::system::variation::{Variation, log_uniform};
 use rashomon_harness::internal::workload::commands::Commands;
 use rashomon_harness::internal::workload::name::WorkloadName;
 use rashomon_harness::plan::Plan;
-use rashomon_nemesis::internal::language::directive::Directive;
 use rashomon_nemesis::internal::language::fault::Fault;
 use rashomon_nemesis::internal::language::fault::crash_point::CrashPoint;
+use rashomon_nemesis::internal::language::schedule::step::Step;
+use rashomon_nemesis::internal::language::schedule::step::StepKind;
 
 use super::drill::FIRST_DRILLS;
 use super::search_space::store_config::{StoreConfig, UPGRADE};
 use super::search_space::{Space, workload_weight};
 use super::state::Hunt;
 use super::timeline::Timeline;
-use super::timeline::step::{Step, StepExt};
+use super::timeline::step::StepExt;
 use super::trial::{Setup, Trial};
 use super::walk::{self, Walk};
 
@@ -300,7 +301,8 @@ impl Generator<'_> {
         offered.retain(|step| step.crash_point().is_none());
         offered.shuffle(rng);
         let mut least_tested = offered.clone();
-        least_tested.sort_by_cached_key(|it| it.kind().map_or(0, |kind| tally.faults_of(&kind)));
+        least_tested
+            .sort_by_cached_key(|it| it.fault_kind().map_or(0, |kind| tally.faults_of(&kind)));
         least_tested.truncate(1 + (length / LENGTH_PER_KIND).min(3) as usize);
         // Of two incompatible kinds, the earlier one stays.
         let mut kinds = least_tested.clone();
@@ -309,7 +311,7 @@ impl Generator<'_> {
             (true, _) => 0.35,
             (_, Some(_)) if !target.is_disruptive(step) => 0.25,
             (_, Some(_)) => 0.12,
-            _ if matches!(step.step.fault, Fault::File(..)) => 0.02,
+            _ if matches!(step.fault(), Some(Fault::File(..))) => 0.02,
             _ => 0.04,
         };
         kinds.extend(offered.iter().filter(|it| rng.random_bool(breadth * chance(it))).cloned());
@@ -322,7 +324,7 @@ impl Generator<'_> {
                 chosen.push(step);
             }
         }
-        let is_shutdown = |it: &Step| matches!(it.step.fault, Fault::Shutdown(..));
+        let is_shutdown = |it: &Step| matches!(it.fault(), Some(Fault::Shutdown(..)));
         let needs_restart = |it: &Step| harms_disk(it) || it.admin_action() == Some(UPGRADE);
         let is_wanted =
             if chosen.iter().any(needs_restart) { is_shutdown } else { walk::takes_out_of_service };
@@ -370,17 +372,16 @@ pub(super) fn write_rate(setup: &Setup, command_time: u64) -> u32 {
 }
 
 fn harms_disk(step: &Step) -> bool {
-    matches!(step.step.fault, Fault::File(..))
+    matches!(step.fault(), Some(Fault::File(..)))
 }
 
 /// Returns whether one walk must not have both kinds of step, because one would excuse the damage
 /// done by the other or keep it from being healed, or they could lose a quorum's data together.
 fn is_incompatible(one: &Step, other: &Step, target: &StoreConfig) -> bool {
-    let changes_cluster =
-        |step: &Step| step.step.fault.is_reconfiguration() || target.is_disruptive(step);
-    let conflicts = |one: &Step, other: &Step| match (&one.step.fault, &one.directive) {
-        (Fault::File(..), _) => changes_cluster(other) || other.verb() == POWER_LOSS,
-        (_, Some(Directive::Inject { .. })) => {
+    let changes_cluster = |step: &Step| step.is_reconfiguration() || target.is_disruptive(step);
+    let conflicts = |one: &Step, other: &Step| match &one.kind {
+        StepKind::Fault(Fault::File(..)) => changes_cluster(other) || other.verb() == POWER_LOSS,
+        StepKind::Custom { .. } => {
             changes_cluster(other) || harms_disk(other) || walk::takes_out_of_service(other)
         }
         _ => one.verb() == POWER_LOSS && other.verb() == KILL,

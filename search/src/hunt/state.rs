@@ -9,6 +9,7 @@ use rashomon_harness::internal::judge::fault_kinds::Kinds;
 use rashomon_harness::internal::judge::signature::Signature;
 use rashomon_harness::internal::judge::violation::Severity;
 use rashomon_nemesis::internal::language::fault::crash_point::{CrashPoint, SeenPoint};
+use rashomon_nemesis::internal::language::schedule::step::Step;
 use serde::{Deserialize, Serialize};
 
 use super::coverage::point_coverage::CrashPointCoverage;
@@ -18,7 +19,7 @@ use super::minimise::Minimised;
 use super::outcome::Outcome;
 use super::search_space::{Choices, Space};
 use super::timeline::Timeline;
-use super::timeline::step::{Step, StepExt};
+use super::timeline::step::StepExt;
 use super::trial::{Setup, Trial};
 use super::violation_group::{Trigger, ViolationGroup};
 use crate::triage::evidence::{Evidence, Line};
@@ -139,8 +140,9 @@ impl Entry {
     /// the search, but may have nothing to do with the bug.
     pub(super) fn suspected_crash_point(&self) -> Option<&CrashPoint> {
         let Note { trial, outcome, .. } = &self.note;
-        let steps =
-            outcome.effective_before_violation().filter_map(|at| trial.timeline.steps.get(at));
+        let steps = outcome
+            .effective_before_violation()
+            .filter_map(|at| trial.timeline.schedule.steps.get(at));
         steps.filter_map(|step| Some(&step.crash_point()?.point)).last()
     }
 
@@ -183,7 +185,7 @@ impl Entry {
         };
         match reproduction.filter(|found| is_better(&found.minimised)) {
             Some(Reproduction { minimised: Minimised { timeline, .. }, setup, .. }) => {
-                let effective = (0..timeline.steps.len()).collect();
+                let effective = (0..timeline.schedule.steps.len()).collect();
                 let trial = Trial { timeline, setup: setup.unwrap_or(trial.setup), ..trial };
                 (trial, Outcome { effective, ..Outcome::default() })
             }
@@ -330,7 +332,8 @@ impl Hunt {
             return;
         }
         if outcome.evidence.is_none() {
-            let faults = outcome.effective_steps(&trial.timeline).filter_map(Step::kind).collect();
+            let faults =
+                outcome.effective_steps(&trial.timeline).filter_map(Step::fault_kind).collect();
             let mut evidence = Evidence::of_record(record, faults);
             evidence.store.clone_from(&trial.setup.store);
             outcome.evidence = Some(evidence);

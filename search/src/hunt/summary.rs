@@ -201,7 +201,7 @@ impl SuspectedBug {
             |run: &&String| entries.iter().any(|it| it.record.run.as_ref() == Some(run));
         let rerun = reproduction.and_then(|it| it.run.as_ref()).filter(|run| !is_logged(run));
         let timeline = example.timeline();
-        let has_all_faults = !timeline.steps.is_empty()
+        let has_all_faults = !timeline.schedule.steps.is_empty()
             && timeline.fault_kinds().len() == example.note.trial.timeline.fault_kinds().len();
         let drill = example.note.trial.drill.as_ref().filter(|_| has_all_faults);
         SuspectedBug {
@@ -332,7 +332,7 @@ impl Hunt {
             tested.sizes.insert(trial.setup.nodes.to_string());
             tested.patterns.insert(trial.pattern.clone());
             for step in entry.note.outcome.tested_steps(&trial.timeline) {
-                if let Some(kind) = step.kind() {
+                if let Some(kind) = step.fault_kind() {
                     *effective_faults.entry(kind).or_default() += 1;
                 }
                 match step.admin_action() {

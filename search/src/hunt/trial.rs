@@ -142,8 +142,8 @@ impl Trial {
             time_limit: Duration::from_millis(timeline.length),
             roam: setup.roam,
             operation_timeout: setup.operation_timeout_ms.map(Duration::from_millis),
-            nemesis: Some(Nemesis::Schedule(timeline.schedule()?)),
-            seed: Some(timeline.seed),
+            nemesis: Some(Nemesis::Schedule(timeline.expand()?)),
+            seed: Some(timeline.schedule.seed),
             ..Request::default()
         };
         request.plan_with_any_faults(system)

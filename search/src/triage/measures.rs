@@ -188,8 +188,12 @@ mod tests {
         let mut compared = 0;
         for seed in 0..20 {
             for step in Schedule::generate(&all, seed, Duration::from_secs(300), 5).steps() {
-                let Some(name) = fault_kinds::of_verb(step.fault.verb()) else { continue };
-                assert_eq!(Measures::nemesis_of(&name), FaultKind::of(&step.fault), "{name}");
+                let Some(name) = fault_kinds::of_verb(step.verb()) else { continue };
+                assert_eq!(
+                    Measures::nemesis_of(&name),
+                    step.fault().and_then(FaultKind::of),
+                    "{name}"
+                );
                 compared += 1;
             }
         }

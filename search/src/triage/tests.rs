@@ -544,8 +544,8 @@ fn every_random_fault_has_a_kind_that_a_known_issue_can_name() {
         let (kinds, time) =
             (FaultKinds(FaultKind::ALL.into_iter().collect()), std::time::Duration::from_secs(200));
         for (_, step) in (FaultPlan::Drawn { kinds, swarm: false, seed, time, nodes: 5 }).steps() {
-            let kind = fault_kinds::of_step(&step.fault.to_string());
-            assert_eq!(kind.is_some(), step.fault.is_injection(), "{}", step.fault);
+            let kind = fault_kinds::of_step(&step.kind.to_string());
+            assert_eq!(kind.is_some(), step.is_injection(), "{step}");
             seen.extend(kind);
         }
     }

@@ -12,7 +12,7 @@ use rand_chacha::ChaCha8Rng;
 use rashomon_nemesis::Schedule;
 use rashomon_nemesis::internal::language::fault::{Fault, Partition};
 use rashomon_nemesis::internal::language::nodes::{NodeSet, Pick};
-use rashomon_nemesis::internal::language::schedule::Step;
+use rashomon_nemesis::internal::language::schedule::step::Step;
 
 use super::schedules;
 
@@ -152,8 +152,9 @@ fn remove_and_partition_leader(rng: &mut ChaCha8Rng) -> StepBurst {
 
 /// Returns `true` if `schedule` changes the cluster's membership.
 pub(crate) fn changes_members(schedule: &Schedule) -> bool {
-    let changes =
-        |step: &Step| matches!(step.fault, Fault::Add(_) | Fault::Remove(_) | Fault::Retire(_));
+    let changes = |step: &Step| {
+        matches!(step.fault(), Some(Fault::Add(_) | Fault::Remove(_) | Fault::Retire(_)))
+    };
     schedule.steps().iter().any(changes)
 }
 
@@ -188,7 +189,7 @@ mod tests {
             );
             let parsed: Schedule = schedule.to_string().parse().expect("the schedule parses");
             assert_eq!(parsed, schedule);
-            let names = schedule.steps().iter().map(|step| step.fault.verb());
+            let names = schedule.steps().iter().map(|step| step.verb());
             let names: BTreeSet<&str> = names.collect();
             assert!(
                 has_partitions || !names.contains("cut") && !names.contains("hold"),

@@ -6,7 +6,7 @@ use rand::{Rng, RngExt};
 use rand_chacha::ChaCha8Rng;
 use rashomon_nemesis::internal::language::fault::{Fault, Partition};
 use rashomon_nemesis::internal::language::nodes::{NodeSet, Pick};
-use rashomon_nemesis::internal::language::schedule::Step as ScheduleStep;
+use rashomon_nemesis::internal::language::schedule::step::Step as ScheduleStep;
 use rashomon_nemesis::{FaultKind, FaultKinds, Schedule};
 
 /// Length of the period at the end of a run in which no new sequence of faults starts.

@@ -3,7 +3,7 @@
 use rashomon_checker::internal::history::event::Event;
 use rashomon_harness::internal::results::messages::MessageLine;
 use rashomon_harness::internal::results::recovery::Recovery;
-use rashomon_nemesis::internal::language::schedule::Step;
+use rashomon_nemesis::internal::language::schedule::step::Step;
 use rashomon_stores::replica::NodeId;
 use rashomon_stores::witness::InvariantViolation;
 

@@ -103,13 +103,6 @@ fn divergence_time(one: &Scenario, other: &Scenario) -> u64 {
     let end = one.time_limit.min(other.time_limit).saturating_sub(Duration::from_micros(1));
     let steps = [one, other].map(|it| it.schedule.steps());
     let first_difference = common_prefix_len(steps);
-    let has_other_clauses = |step: &usize| {
-        let [one, other] = [&one.schedule, &other.schedule]
-            .map(|it| (it.scope(*step), it.directive(*step), it.sequence().get(step)));
-        one != other
-    };
-    let first_difference =
-        (0..first_difference).find(has_other_clauses).unwrap_or(first_difference);
     let mut until = steps
         .iter()
         .filter_map(|steps| steps.get(first_difference))

@@ -12,8 +12,9 @@ use rashomon_harness::internal::plan::streams::{Stream, stream};
 use rashomon_harness::internal::workload::script::Script;
 use rashomon_harness::system::Profile;
 use rashomon_nemesis::Schedule;
-use rashomon_nemesis::internal::language::directive::Directive;
-use rashomon_nemesis::internal::language::schedule::line::ScheduleLine;
+use rashomon_nemesis::internal::language::fault::Fault;
+use rashomon_nemesis::internal::language::schedule::step::Step;
+use rashomon_nemesis::internal::language::schedule::step::StepKind;
 use rashomon_nemesis::internal::language::wait::{Event, Wait};
 use rashomon_search::hunt::walk::simulated::SimulatedRun;
 use rashomon_search::triage::record::Cell;
@@ -78,8 +79,7 @@ pub(crate) fn with_walk(mut scenario: Scenario, settings: &Settings) -> Scenario
         time_limit,
     };
     let lines = separated_from_node_events(run.walks(rng), rng);
-    scenario.schedule = Schedule::of_lines(seed, &lines, (false, None))
-        .expect("only repeated lines can exceed the limit on steps");
+    scenario.schedule = Schedule::new(seed, lines);
     scenario
 }
 
@@ -101,13 +101,15 @@ fn tolerable_delay(scenario: &Scenario, profile: &Profile, election: Option<Elec
 }
 
 /// Changes the sequence `lines` so that [`can_be_timed`] holds for it.
-fn separated_from_node_events(lines: Vec<ScheduleLine>, rng: &mut ChaCha8Rng) -> Vec<ScheduleLine> {
+fn separated_from_node_events(lines: Vec<Step>, rng: &mut ChaCha8Rng) -> Vec<Step> {
     let mut separated = Vec::new();
     for mut line in lines {
         // A recorded step cannot resume only some of the paused nodes.
-        line.nodes = None;
+        if let Some(Fault::Cure(_, nodes)) = line.fault_mut() {
+            *nodes = None;
+        }
         line.lasts = line.lasts.map(|time| time + WAIT_OFFSET);
-        if let Some(Directive::Wait(wait)) = &mut line.directive {
+        if let StepKind::Wait(wait) = &mut line.kind {
             wait.time += WAIT_OFFSET;
         }
         let awaits_election = awaits_election(&line);
@@ -115,13 +117,13 @@ fn separated_from_node_events(lines: Vec<ScheduleLine>, rng: &mut ChaCha8Rng) ->
         if awaits_election {
             // The next step comes before or after the leader's first entry reaches a majority.
             let delay = Duration::from_micros(1 << rng.random_range(0..14));
-            separated.push(ScheduleLine::then_directive(Directive::Wait(Wait::new(None, delay))));
+            separated.push(Step::then(Wait::new(None, delay)));
         }
     }
     separated
 }
 
-fn awaits_election(line: &ScheduleLine) -> bool {
+fn awaits_election(line: &Step) -> bool {
     line.wait().is_some_and(|wait| wait.event == Some(Event::Election))
 }
 
@@ -132,9 +134,9 @@ fn awaits_election(line: &ScheduleLine) -> bool {
 /// So no step may share its instant with an event on a node: the start of the run, an election, or a
 /// timer. Nodes set their timers in whole milliseconds from an earlier event, such as a restart.
 pub(crate) fn can_be_timed(schedule: &Schedule) -> bool {
-    let mut lines = schedule.typed_lines();
-    lines.retain(|line| line.follows);
-    let is_delay = |line: &ScheduleLine| line.wait().is_some_and(|wait| wait.event.is_none());
+    let mut lines = schedule.draft().steps;
+    lines.retain(|line| line.is_in_sequence());
+    let is_delay = |line: &Step| line.wait().is_some_and(|wait| wait.event.is_none());
     let starts_with_wait = lines.first().is_none_or(|line| line.wait().is_some());
     let waits_after_elections =
         lines.windows(2).all(|pair| !awaits_election(&pair[0]) || is_delay(&pair[1]));

@@ -7,7 +7,7 @@ use rashomon_harness::internal::workload::script::{Planned, Script};
 use rashomon_nemesis::Node;
 use rashomon_nemesis::internal::language::fault::{Fault, Partition};
 use rashomon_nemesis::internal::language::nodes::{NodeSet, Pick};
-use rashomon_nemesis::internal::language::schedule::Step;
+use rashomon_nemesis::internal::language::schedule::step::Step;
 
 use crate::scenario::Scenario;
 
@@ -81,7 +81,11 @@ type Rename<'a> = &'a dyn Fn(Node) -> Option<Node>;
 /// Returns the scenario with `rename` applied to the nodes that its steps name.
 pub(super) fn with_renamed_nodes(scenario: &Scenario, rename: Rename<'_>) -> Scenario {
     with_edited_steps(scenario, |step| {
-        Some(Step { fault: renamed_fault(&step.fault, rename)?, ..step.clone() })
+        let mut step = step.clone();
+        if let Some(fault) = step.fault_mut() {
+            *fault = renamed_fault(fault, rename)?;
+        }
+        Some(step)
     })
 }
 
@@ -115,7 +119,7 @@ fn renamed_fault(fault: &Fault, rename: Rename<'_>) -> Option<Fault> {
         }
         Fault::File(file_fault, set) => nodes(set).map(|set| Fault::File(*file_fault, set)),
         Fault::Node(node_fault, set) => nodes(set).map(|set| Fault::Node(*node_fault, set)),
-        Fault::Heal | Fault::Restart(None) | Fault::Add(None) | Fault::Cure(_) => {
+        Fault::Heal | Fault::Restart(None) | Fault::Add(None) | Fault::Cure(..) => {
             Some(fault.clone())
         }
     }

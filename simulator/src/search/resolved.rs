@@ -29,7 +29,7 @@ impl Scenario {
         if self.schedule.cures_partially() {
             return false;
         }
-        if self.schedule.sequence().is_empty() {
+        if !self.schedule.has_sequence() {
             return true;
         }
         // Membership changes affect the nodes' settings, even if the sequence never reaches them.

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use rashomon_nemesis::internal::language::fault::Fault;
 use rashomon_nemesis::internal::language::nodes::Pick;
-use rashomon_nemesis::internal::language::schedule::Step;
+use rashomon_nemesis::internal::language::schedule::step::Step;
 use rashomon_nemesis::internal::language::syntax::TextDuration;
 use rashomon_nemesis::{FaultKind, Node, Schedule};
 use rashomon_search::triage::evidence::Evidence;
@@ -130,7 +130,7 @@ pub fn shorten(
     }
     shrinker.limits.work = work;
     while shrinker.try_timings(&without_each_fault(&shrinker.best), 1) {}
-    let is_minimal = shrinker.best.schedule.sequence().is_empty()
+    let is_minimal = !shrinker.best.schedule.has_sequence()
         && (!shrinker.should_stop() || fault_count(&shrinker.best) == 0);
     let run = shrinker.witness?;
     let expect = Symptom::of(&run).map(|symptom| symptom.to_string());
@@ -153,7 +153,7 @@ pub fn shorten(
 /// so that it can be cut off. That usually gives the same run.
 fn with_timed_steps(run: &CheckedRun) -> Scenario {
     let mut scenario = run.scenario.clone();
-    if !scenario.schedule.sequence().is_empty() {
+    if scenario.schedule.has_sequence() {
         scenario.schedule = Schedule::new(0, run.recorded.struck.clone());
     }
     scenario
@@ -230,7 +230,7 @@ impl Shrinker<'_> {
         loop {
             let all = steps(&self.best);
             let injections =
-                Vec::from_iter((0..all.len()).filter(|index| all[*index].fault.is_injection()));
+                Vec::from_iter((0..all.len()).filter(|index| all[*index].is_injection()));
             let first_steps = LAST_FAULTS
                 .iter()
                 .filter_map(|count| Some(injections[injections.len().checked_sub(*count)?]));
@@ -284,7 +284,7 @@ impl Shrinker<'_> {
 
     /// Tries to remove all steps that inject one kind of fault, for each kind in turn.
     fn remove_kinds_of_steps(&mut self) {
-        let kind_of = |step: &Step| FaultKind::of(&step.fault);
+        let kind_of = |step: &Step| step.fault().and_then(FaultKind::of);
         let kinds: BTreeSet<FaultKind> = steps(&self.best).iter().filter_map(kind_of).collect();
         for kind in kinds.iter().filter(|_| kinds.len() > 1) {
             let others = steps(&self.best).iter().filter(|step| kind_of(step) != Some(*kind));
@@ -323,7 +323,7 @@ fn members_after(nodes: u16, steps: &[Step]) -> Vec<Node> {
     let mut members = BTreeSet::from_iter(Node::first(nodes));
     for step in steps {
         members.extend(added_by(step));
-        if let Fault::Remove(set) | Fault::Retire(set) = &step.fault {
+        if let Some(Fault::Remove(set) | Fault::Retire(set)) = step.fault() {
             members.retain(|node| !set.0.contains(&Pick::Node(*node)));
         }
     }
@@ -331,7 +331,7 @@ fn members_after(nodes: u16, steps: &[Step]) -> Vec<Node> {
 }
 
 fn added_by(step: &Step) -> BTreeSet<Node> {
-    if let Fault::Add(Some(nodes)) = &step.fault { nodes.clone() } else { BTreeSet::new() }
+    if let Some(Fault::Add(Some(nodes))) = step.fault() { nodes.clone() } else { BTreeSet::new() }
 }
 
 /// One fault of an environment.

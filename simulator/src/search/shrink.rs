@@ -96,7 +96,7 @@ impl Size {
     pub fn of(scenario: &Scenario) -> Self {
         let steps = scenario.schedule.steps();
         Size {
-            faults: steps.iter().filter(|step| step.fault.is_injection()).count(),
+            faults: steps.iter().filter(|step| step.is_injection()).count(),
             nodes: scenario.nodes,
             clients: active_clients(scenario).len(),
             operations: scenario.operations.operations().len(),

@@ -4,7 +4,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use rashomon_harness::internal::workload::script::{Planned, Script};
 use rashomon_nemesis::Schedule;
-use rashomon_nemesis::internal::language::schedule::Step;
+use rashomon_nemesis::internal::language::schedule::step::Step;
 
 use super::any_workload::any_settings;
 use super::*;

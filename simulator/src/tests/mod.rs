@@ -221,7 +221,7 @@ fn step_can_wait_for_a_leader_change() {
          at 4s restart; at 7.9s when leader changes kill leader",
     );
     let elected = log_times(&run, "leads term").into_iter().find(|time| *time > 2.0);
-    let kills = run.recorded.struck.iter().filter(|step| step.fault.verb() == "kill");
+    let kills = run.recorded.struck.iter().filter(|step| step.verb() == "kill");
     let kill_times: Vec<f64> = kills.map(|step| step.at.as_secs_f64()).collect();
     assert_eq!(kill_times.len(), 1, "the second kill never triggers: {kill_times:?}");
     let delay = kill_times[0] - elected.expect("the majority elects a leader");
@@ -240,7 +240,7 @@ fn holding_a_link_also_delays_messages_in_flight() {
 fn paused_node_does_nothing_until_resumed() {
     let run = run_schedule("at 2s pause leader; at 4s resume");
     let [pause, resume] = run.recorded.struck.as_slice() else { panic!("two steps") };
-    let paused = pause.fault.to_string().replace("pause ", "");
+    let paused = pause.kind.to_string().replace("pause ", "");
     let lines = run.recorded.story.as_deref().expect("the event log was recorded").lines();
     let is_during_pause = |line: &&str| {
         let mut words = line.split_whitespace();

@@ -1,7 +1,7 @@
 //! Tests of the scenarios of `--nemesis walk`.
 
 use rashomon_checker::internal::history::event::{Event, Process};
-use rashomon_nemesis::internal::language::schedule::Step;
+use rashomon_nemesis::internal::language::schedule::step::Step;
 use rashomon_nemesis::{FaultKind, Schedule};
 
 use super::*;
@@ -47,7 +47,7 @@ fn a_scenario_is_valid_and_survives_saving_at_every_size() {
             let settings = Settings { rate: 10.0, ..walk(store, nodes, seconds) };
             let scenario = Scenario::generate(seed, &settings);
             assert_eq!(scenario.check(), Ok(()), "{}", settings.command(seed));
-            assert!(scenario.schedule.steps().iter().any(|step| step.fault.is_injection()));
+            assert!(scenario.schedule.steps().iter().any(|step| step.is_injection()));
             assert_eq!(toml::from_str(&scenario.to_toml()), Ok(scenario));
         }
     }
@@ -55,7 +55,8 @@ fn a_scenario_is_valid_and_survives_saving_at_every_size() {
 
 #[test]
 fn faults_that_a_store_does_not_claim_to_survive_are_left_out() {
-    let is_clock_fault = |step: &Step| FaultKind::of(&step.fault) == Some(FaultKind::Clock);
+    let is_clock_fault =
+        |step: &Step| step.fault().and_then(FaultKind::of) == Some(FaultKind::Clock);
     let count = |store: &str, has_fault: &dyn Fn(&Scenario) -> bool| {
         let settings = Settings { rate: 1.0, ..walk(store, 5, 3) };
         (1..=40).filter(|seed| has_fault(&Scenario::generate(*seed, &settings))).count()
@@ -79,7 +80,7 @@ fn a_resolved_scenario_has_timed_steps_and_gives_the_same_run() {
             let run = run_seed(&settings, seed, RecordOptions::NOTHING).expect("a run");
             let resolved = run.scenario.resolved(&run.recorded);
             runs += 1;
-            timed += u32::from(resolved.schedule.sequence().is_empty());
+            timed += u32::from(!resolved.schedule.has_sequence());
             let again = run_scenario(&Stores, resolved, RecordOptions::NOTHING).expect("a run");
             assert!(client_events(&again) == client_events(&run), "{}", settings.command(seed));
             assert_eq!(again.recorded.traffic, run.recorded.traffic);
@@ -110,7 +111,7 @@ fn a_seed_that_picks_its_parameters_still_walks() {
         "rashomon sim --store raft --workload any --rate 10 --nemesis walk --time-limit 2s --seed 7"
     );
     let scenarios = Vec::from_iter((1..=8).map(|seed| Scenario::generate(seed, &settings)));
-    assert!(scenarios.iter().all(|scenario| !scenario.schedule.sequence().is_empty()));
+    assert!(scenarios.iter().all(|scenario| scenario.schedule.has_sequence()));
     assert!(scenarios.iter().any(|scenario| scenario.nodes != scenarios[0].nodes));
 }
 

@@ -62,7 +62,7 @@ impl Progress {
         let bug = plan.bug.as_ref().map_or(String::new(), |bug| format!(", bug {bug}"));
         let has_no_kind = plan.faults.kinds().0.is_empty();
         let faults = match &plan.faults {
-            FaultPlan::Given(schedule) if has_no_kind && schedule.directives().next().is_some() => {
+            FaultPlan::Given(schedule) if has_no_kind && schedule.has_directives() => {
                 "as scheduled".to_owned()
             }
             faults => faults.kinds().to_string(),

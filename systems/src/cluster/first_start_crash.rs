@@ -13,10 +13,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use rashomon_harness::plan::Plan;
 use rashomon_harness::system::{BoxFuture, Unsuitable};
 use rashomon_nemesis::internal::inject::supervisor::Supervisor;
-use rashomon_nemesis::internal::language::directive::{Directive, When};
 use rashomon_nemesis::internal::language::fault::Fault;
 use rashomon_nemesis::internal::language::fault::crash_point::{CrashPoint, Hit};
 use rashomon_nemesis::internal::language::nodes::Pick;
+use rashomon_nemesis::internal::language::schedule::step::Step;
+use rashomon_nemesis::internal::language::schedule::when::Then;
+use rashomon_nemesis::internal::language::schedule::when::When;
 use rashomon_nemesis::{Action, FaultPlan, Node, Shutdown};
 use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
 
@@ -36,12 +38,8 @@ impl FirstStartCrash {
     /// is one.
     pub(crate) fn of(plan: &Plan) -> Option<Self> {
         let FaultPlan::Given(schedule) = &plan.faults else { return None };
-        schedule.steps().iter().enumerate().find_map(|(number, step)| {
-            let (Directive::When(when), Fault::Shutdown(shutdown, nodes)) =
-                (schedule.directive(number)?, &step.fault)
-            else {
-                return None;
-            };
+        schedule.steps().iter().filter_map(Step::crash_point).find_map(|when| {
+            let Then::Fault(Fault::Shutdown(shutdown, nodes)) = &when.then else { return None };
             let [Pick::Node(node)] = *nodes.0 else { return None };
             when.is_first_start.then(|| FirstStartCrash {
                 node,

@@ -36,7 +36,8 @@ enum CustomFaultStage {
 impl FaultScheduler {
     pub(super) fn inject_custom_fault(
         &mut self,
-        (step, name): (usize, &str),
+        step: usize,
+        name: &str,
         node: Node,
         lasts: Option<Duration>,
         out: &mut EffectQueue,
@@ -119,8 +120,9 @@ impl FaultScheduler {
             // wrongly be reported as the store's bug.
             (None, Err(error)) => {
                 let schedule = self.plan.explicit_schedule();
-                let step =
-                    schedule.map_or(String::new(), |schedule| schedule.step_with_names(step));
+                let step = schedule.map_or(String::new(), |schedule| {
+                    schedule.step_with_names(&schedule.steps()[step])
+                });
                 out.failure = Some(format!("cannot heal {name} on {node} after `{step}`: {error}"));
                 return;
             }

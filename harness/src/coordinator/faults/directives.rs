@@ -1,5 +1,5 @@
-//! Executes and records the schedule steps that have a directive: a crash point, an admin action or
-//! a custom fault.
+//! Executes and records directives: the steps that are a crash point, an admin action or a custom
+//! fault.
 //!
 //! A crash point is first armed. When a node reaches it, the node's thread is held (suspended), the
 //! step's fault is injected, and the thread is released. The history has one fault for the time
@@ -8,11 +8,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use rashomon_nemesis::internal::language::directive::{Directive, Then, When};
 use rashomon_nemesis::internal::language::fault::Fault;
 use rashomon_nemesis::internal::language::fault::crash_point::{CallError, CrashPoint};
 use rashomon_nemesis::internal::language::nodes::NodeSet;
-use rashomon_nemesis::internal::language::schedule::Step;
+use rashomon_nemesis::internal::language::schedule::step::Step;
+use rashomon_nemesis::internal::language::schedule::step::StepKind;
+use rashomon_nemesis::internal::language::schedule::when::Then;
+use rashomon_nemesis::internal::language::schedule::when::When;
 use rashomon_nemesis::internal::language::syntax::TextDuration;
 use rashomon_nemesis::{Node, Shutdown};
 
@@ -27,7 +29,6 @@ use crate::notes::observation::Observation;
 use crate::operation::entry::nanoseconds;
 
 /// A request for a crash point, admin action or custom fault, from the run to the live driver.
-/// These are separate from the public [`Effect`](crate::coordinator::effects::Effect)s.
 #[derive(Debug)]
 pub(crate) enum DirectiveRequest {
     /// Arm a crash point. The driver responds with [`DirectiveReport::Armed`], and later with
@@ -62,8 +63,6 @@ pub(super) struct Directives {
     /// Crash point steps whose fault is active for a fixed time (`for 200ms`). Each has its end
     /// time and the action that heals it.
     lasting: BTreeMap<usize, (u64, Fault)>,
-    /// Crash point steps whose fault has reached the end of its fixed time (`for 200ms`).
-    ending: BTreeSet<usize>,
     /// Descriptions of running admin actions, by fault ID.
     actions: BTreeMap<u64, String>,
 }
@@ -105,11 +104,6 @@ impl Directives {
     pub(super) fn is_acting(&self) -> bool {
         !self.actions.is_empty() || self.points.values().any(|point| point.held.is_some())
     }
-
-    /// Returns whether the crash point step `number` is healing the fault that it injected earlier.
-    pub(super) fn is_healing_own_fault(&self, number: usize) -> bool {
-        self.ending.contains(&number)
-    }
 }
 
 impl FaultScheduler {
@@ -121,31 +115,29 @@ impl FaultScheduler {
         step: &Step,
         out: &mut EffectQueue,
     ) -> bool {
-        let directive =
-            self.plan.directive(number).filter(|_| !self.directives.is_healing_own_fault(number));
-        let Some(directive) = directive.cloned() else { return false };
+        let Some(targets) = step.nodes().filter(|_| step.is_directive()) else { return false };
         if self.quiet.is_active(out.now) {
             return true;
         }
-        let is_admin = matches!(directive, Directive::Admin { .. });
+        let is_admin = matches!(step.kind, StepKind::Admin { .. });
         let candidates = if is_admin { self.cluster.up() } else { self.cluster.nodes.clone() };
-        let nodes = self.resolve_nodes(number, directive.nodes(), candidates);
-        self.on_step_acting(number);
-        let acts_now = !nodes.is_empty() && !matches!(directive, Directive::When(_));
-        if acts_now && self.is_in_sequence(number) {
+        let nodes = self.resolve_nodes(number, targets, candidates);
+        self.on_step_acting(step);
+        let acts_now = !nodes.is_empty() && step.crash_point().is_none();
+        if acts_now && step.is_in_sequence() {
             self.tracker.roles.victims.clone_from(&nodes);
         }
-        match &directive {
-            Directive::When(when) => {
-                let (step, when) = (step.clone(), when.clone());
+        match &step.kind {
+            StepKind::CrashPoint(when) => {
+                let (step, when) = (step.clone(), When::clone(when));
                 self.arm_crash_point(
                     number,
                     ArmedCrashPoint { step, when, nodes, deadline: u64::MAX, held: None },
                     out,
                 );
             }
-            Directive::Admin { action, .. } => {
-                if self.is_in_sequence(number) {
+            StepKind::Admin { action, .. } => {
+                if step.is_in_sequence() {
                     self.sequence.admin_actions.clear();
                 }
                 if nodes.is_empty() {
@@ -157,9 +149,9 @@ impl FaultScheduler {
                     self.start_admin_action(number, action, node, out);
                 }
             }
-            Directive::Inject { fault, lasts, .. } => {
+            StepKind::Custom { fault, .. } => {
                 for node in nodes {
-                    self.inject_custom_fault((number, fault), node, *lasts, out);
+                    self.inject_custom_fault(number, fault, node, step.lasts, out);
                 }
             }
             _ => return false,
@@ -261,7 +253,7 @@ impl FaultScheduler {
         out: &mut EffectQueue,
     ) -> u64 {
         self.fault_count += 1;
-        let asked = self.plan.step_text(number).unwrap_or_default();
+        let asked = self.plan.step(number).map(Step::to_string).unwrap_or_default();
         out.record(fault_log::directive_entry(self.fault_count, kind, &asked, node, sentence));
         out.print_progress(|| format!("{kind}: {sentence}"));
         self.fault_count
@@ -332,7 +324,7 @@ impl FaultScheduler {
         if point.when.is_first_start {
             sentence += " while starting for the first time, crashed there, and was restarted";
         }
-        let asked = self.plan.step_text(number).unwrap_or_default();
+        let asked = self.plan.step(number).map(Step::to_string).unwrap_or_default();
         let entry = fault_log::directive_entry(fault, CRASH_POINT, &asked, Some(node), &sentence);
         out.record(crash_points::with_crash_point_fields(
             entry,
@@ -363,11 +355,11 @@ impl FaultScheduler {
     pub(super) fn on_directive_timer(&mut self, number: usize, out: &mut EffectQueue) {
         self.rearm_if_due(out);
         self.heal_due_custom_faults(out);
-        let Directives { points, lasting, ending, firing, .. } = &mut self.directives;
+        let Directives { points, lasting, firing, .. } = &mut self.directives;
         if lasting.get(&number).is_some_and(|(end, _)| *end <= out.now)
             && let Some((end, heal)) = lasting.remove(&number)
         {
-            ending.insert(number);
+            let heal = StepKind::Heal { fault: heal, ends: Some(number) };
             self.pending_steps.insert(number, Step::at(Duration::from_nanos(end), heal));
             self.commands.push_back(FaultCommand::Inject(number));
             self.on_crash_point_finished(number, false, out);
@@ -381,14 +373,16 @@ impl FaultScheduler {
             return out.requests.push_back(DirectiveRequest::Release { step: number, error: None });
         }
         let held = point.held.as_ref().map(|held| held.node);
-        if let Some(node) = held.filter(|_| point.when.then != Then::Fault) {
+        if let Some(node) = held.filter(|_| !matches!(point.when.then, Then::Fault(_))) {
             self.tracker.roles.victims = BTreeSet::from([node]);
         }
-        match (held, point.when.then) {
-            (Some(node), Then::Fault) => {
-                let (at, fault) = (point.step.at, point.when.aim(&point.step.fault, node));
+        match (held, point.when.then.clone()) {
+            (Some(node), Then::Fault(fault)) => {
+                let Step { at, timing, .. } = point.step;
+                let fault = point.when.aim(&fault, node);
                 let fault = self.interrupt_stop(number, node, fault, out);
-                self.pending_steps.insert(number, Step::at(at, fault));
+                // `finish_crash_point_fault` sets the timer for a `for` clause.
+                self.pending_steps.insert(number, Step { timing, ..Step::at(at, fault) });
                 // If another step is waiting for a leader query, postpone that step. The node with
                 // the suspended thread may never respond to the query.
                 if let Some(RunningFaultCommand::QueryingLeader(waiting)) = self.current {
@@ -429,7 +423,7 @@ impl FaultScheduler {
         if let Some(held) = &point.held {
             self.tracker.roles.victims = BTreeSet::from([held.node]);
         }
-        if matches!(point.step.fault, Fault::Shutdown(Shutdown::Stop, _)) {
+        if matches!(point.step.fault(), Some(Fault::Shutdown(Shutdown::Stop, _))) {
             point.deadline = out.now.saturating_add(nanoseconds(HOLD_DURING_STOP));
             out.set_timer(point.deadline, Alarm::Triggered(number));
         }
@@ -440,9 +434,10 @@ impl FaultScheduler {
     pub(super) fn finish_crash_point_fault(&mut self, out: &mut EffectQueue) {
         let Some((number, began, faults_before)) = self.directives.firing.take() else { return };
         if let Some(point) = self.directives.points.get(&number)
-            && let Some(lasts) = point.when.lasts.filter(|_| self.fault_count > faults_before)
+            && let Some(lasts) = point.step.lasts.filter(|_| self.fault_count > faults_before)
+            && let Some(fault) = point.step.fault().cloned()
         {
-            self.heal_later(number, &point.step.fault.clone(), (began, lasts), out);
+            self.heal_later(number, &fault, began, lasts, out);
         }
         self.close_crash_point(number, "", out);
     }
@@ -452,7 +447,8 @@ impl FaultScheduler {
         &mut self,
         number: usize,
         fault: &Fault,
-        (began, lasts): (u64, Duration),
+        began: u64,
+        lasts: Duration,
         out: &mut EffectQueue,
     ) {
         if let Some(heal) = fault.healing_step() {

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use rashomon_nemesis::Action;
 use rashomon_nemesis::internal::language::fault::Fault;
-use rashomon_nemesis::internal::language::schedule::{Scope, Step};
+use rashomon_nemesis::internal::language::schedule::step::Step;
 
 use super::{FaultCommand, FaultScheduler, OpenFault};
 use crate::coordinator::effects::Alarm;
@@ -49,9 +49,9 @@ impl FaultScheduler {
     fn planned_time(&self, number: usize, step: &Step) -> Option<u64> {
         let is_fixed = self.is_live
             && self.pacing.is_none()
-            && step.trigger.is_none()
+            && step.trigger().is_none()
             && !self.is_in_sequence(number)
-            && self.plan.directive(number).is_none();
+            && !self.plan.step(number).is_some_and(Step::is_directive);
         is_fixed.then(|| nanoseconds(step.at))
     }
 
@@ -75,9 +75,9 @@ impl FaultScheduler {
         let step = self.pending_steps.get(&number)?;
         let delay = |open: &OpenFault| {
             let late = self.lateness.faults.get(&open.id)?;
-            let is_healed = match self.plan.scope(number) {
-                Some(Scope::Step(own)) => *own == late.step,
-                _ => may_heal(&step.fault, &open.action),
+            let is_healed = match step.ends() {
+                Some(own) => own == late.step,
+                None => may_heal(step.fault()?, &open.action),
             };
             is_healed.then_some(late.delay)
         };
@@ -90,7 +90,7 @@ impl FaultScheduler {
 fn may_heal(healing: &Fault, fault: &Action) -> bool {
     match (healing, fault) {
         (Fault::Heal, Action::Link(..)) | (Fault::Restart(_), Action::Shutdown(..)) => true,
-        (Fault::Cure(part), Action::Node(node_fault, _)) => node_fault.part() == *part,
+        (Fault::Cure(part, _), Action::Node(node_fault, _)) => node_fault.part() == *part,
         _ => false,
     }
 }

@@ -22,12 +22,13 @@ use std::iter::Peekable;
 use std::time::Duration;
 
 use rashomon_nemesis::internal::language::action::Resolved;
-use rashomon_nemesis::internal::language::directive::Directive;
 use rashomon_nemesis::internal::language::fault::Fault;
 use rashomon_nemesis::internal::language::fault::node_fault::KeptFaults;
 use rashomon_nemesis::internal::language::nodes::{Cluster, NodeSet};
 use rashomon_nemesis::internal::language::schedule::random::plan::Steps;
-use rashomon_nemesis::internal::language::schedule::{Scope, Step, Trigger};
+use rashomon_nemesis::internal::language::schedule::step::Step;
+use rashomon_nemesis::internal::language::schedule::step::StepKind;
+use rashomon_nemesis::internal::language::schedule::step::Trigger;
 use rashomon_nemesis::{Action, FaultPlan, Node, Part};
 
 use super::active_faults::ActiveFaults;
@@ -259,8 +260,10 @@ impl FaultScheduler {
         let delay = Duration::from_nanos(self.pacing.as_ref().map_or(0, |pacing| pacing.delay));
         let is_near = |(_, step): &(usize, Step)| step.at + delay <= horizon;
         while let Some((number, mut step)) = self.steps.next_if(is_near) {
-            self.avoid_spared_nodes(&mut step.fault);
-            if !self.is_in_sequence(number) && self.pacing.is_none() {
+            if let Some(fault) = step.fault_mut() {
+                self.avoid_spared_nodes(fault);
+            }
+            if !step.is_in_sequence() && self.pacing.is_none() {
                 out.set_timer(nanoseconds(step.at), Alarm::Step(number));
             }
             self.pending_steps.insert(number, step);
@@ -273,7 +276,7 @@ impl FaultScheduler {
     /// Handles a step whose time has come. A step with a trigger, such as a leader change, then
     /// waits for that trigger.
     pub(super) fn on_step_due(&mut self, number: usize, ended: u64, out: &mut EffectQueue) {
-        match self.pending_steps.get(&number).and_then(|step| step.trigger) {
+        match self.pending_steps.get(&number).and_then(Step::trigger) {
             _ if self.pacing.is_some() => self.advance_paced_steps(out),
             Some(Trigger::LeaderChange(delay)) => {
                 self.awaiting_leader.push((number, nanoseconds(delay)));
@@ -313,10 +316,12 @@ impl FaultScheduler {
 
     /// Handles the trigger or timer that a step was waiting for.
     pub(super) fn on_step_triggered(&mut self, number: usize, out: &mut EffectQueue) {
-        match self.plan.directive(number) {
-            Some(Directive::Wait(_)) => self.on_wait_expired(number, out),
-            None if !self.is_in_sequence(number) => self.queue_step(number, out),
-            _ => self.on_directive_timer(number, out),
+        match self.plan.step(number) {
+            Some(step) if step.wait().is_some() => self.on_wait_expired(number, out),
+            Some(step) if step.is_directive() || step.is_in_sequence() => {
+                self.on_directive_timer(number, out);
+            }
+            _ => self.queue_step(number, out),
         }
     }
 
@@ -325,7 +330,7 @@ impl FaultScheduler {
         self.is_injecting_initial_faults |= self
             .pending_steps
             .get(&number)
-            .is_some_and(|step| step.at.is_zero() && step.trigger.is_none());
+            .is_some_and(|step| step.at.is_zero() && step.trigger().is_none());
         self.commands.push_back(FaultCommand::Inject(number));
         self.start_next_command(out);
     }
@@ -543,7 +548,7 @@ impl FaultScheduler {
     fn start_queued_admin_actions(&mut self, out: &mut EffectQueue) {
         while let Some(&FaultCommand::Inject(number)) = self.commands.front()
             && self.current.is_none()
-            && let Some(Directive::Admin { .. }) = self.plan.directive(number)
+            && let Some(Step { kind: StepKind::Admin { .. }, .. }) = self.plan.step(number)
         {
             self.commands.pop_front();
             if let Some(step) = self.pending_steps.remove(&number) {
@@ -568,25 +573,16 @@ impl FaultScheduler {
     /// Returns whether the step that waits for a leader query needs its result.
     pub(super) fn needs_leader(&self) -> bool {
         let Some(RunningFaultCommand::QueryingLeader(number)) = self.current else { return false };
-        let fault = self.pending_steps.get(&number).map(|step| step.fault.clone());
-        fault.is_some_and(|mut fault| depends_on_leader(&mut fault, self.plan.directive(number)))
-    }
-
-    /// Returns the limit, if any, on which faults the step `number` heals. A crash point step heals
-    /// only the fault that it injected itself.
-    fn scope_of_healing_step(&self, number: usize) -> Option<Scope> {
-        if self.directives.is_healing_own_fault(number) {
-            return Some(Scope::Step(number));
-        }
-        self.plan.scope(number).cloned()
+        self.pending_steps.get(&number).is_some_and(depends_on_leader)
     }
 
     /// Starts injecting or healing the fault of a step.
     fn run_step(&mut self, number: usize, step: &Step, profile: &Profile, out: &mut EffectQueue) {
-        if self.quiet.is_active(out.now) && step.fault.is_injection() {
-            return out.print_detail(|| format!("skipped in a quiet period: {}", step.fault));
+        let Some(fault) = step.fault() else { return };
+        if self.quiet.is_active(out.now) && fault.is_injection() {
+            return out.print_detail(|| format!("skipped in a quiet period: {fault}"));
         }
-        self.on_step_acting(number);
+        self.on_step_acting(step);
         self.count_missed_writes();
         if let Some(resolved) = self.resolve_step(number, step, profile, out) {
             let at = Duration::from_nanos(out.now);
@@ -594,20 +590,18 @@ impl FaultScheduler {
             if resolved.asked.is_injection() {
                 out.print_progress(|| describe_step(&resolved));
                 self.tracker.on_action(&resolved.action);
-                let sequence = self.plan.explicit_schedule().map(|it| it.sequence());
-                if let Some(lasts) = sequence.and_then(|it| *it.get(&number)?) {
-                    self.heal_later(number, &step.fault, (out.now, lasts), out);
+                if let Some(lasts) = step.lasts {
+                    self.heal_later(number, fault, out.now, lasts, out);
                 }
                 self.note_planned_time(number, step);
                 self.start_injection(number, resolved, out);
             } else {
                 // The end of a `for` clause comes at any time, so it leaves the victim unchanged.
-                let is_own = matches!(self.scope_of_healing_step(number), Some(Scope::Step(_)));
-                if !is_own || resolved.action == Action::Heal {
+                if step.ends().is_none() || resolved.action == Action::Heal {
                     self.tracker.on_action(&resolved.action);
                 }
-                let only = match resolved.action {
-                    Action::Cure(part) => self.end_node_faults(number, part),
+                let only = match fault {
+                    Fault::Cure(part, _) => self.end_node_faults(number, step, *part),
                     _ => None,
                 };
                 self.start_healing(resolved.action.clone(), Some(HealStep { resolved, only }), out);
@@ -617,10 +611,15 @@ impl FaultScheduler {
 
     /// Ends the faults that step `number` heals in one node component (`part`), such as the clock
     /// or disk. If other faults in that component stay active, returns the nodes that were healed.
-    fn end_node_faults(&mut self, number: usize, part: Part) -> Option<BTreeSet<Node>> {
-        let nodes = match &self.scope_of_healing_step(number) {
-            Some(Scope::Step(step)) => self.active.remove_faults(part, |it| it.step == *step),
-            Some(Scope::Nodes(set)) => {
+    fn end_node_faults(
+        &mut self,
+        number: usize,
+        step: &Step,
+        part: Part,
+    ) -> Option<BTreeSet<Node>> {
+        let nodes = match (step.ends(), step.fault()) {
+            (Some(start), _) => self.active.remove_faults(part, |active| active.step == start),
+            (None, Some(Fault::Cure(_, Some(set)))) => {
                 let faulty =
                     self.active.faults_affecting(part).iter().map(|(node, _)| node).collect();
                 let nodes = self.resolve_nodes(number, set, faulty);
@@ -641,7 +640,7 @@ impl FaultScheduler {
         profile: &Profile,
         out: &mut EffectQueue,
     ) -> Option<Resolved> {
-        let fault = &step.fault;
+        let fault = step.fault()?;
         let is_supported = match fault {
             Fault::Transfer(_) => profile.hands_over,
             fault => !fault.is_reconfiguration() || profile.changes_members,
@@ -658,10 +657,8 @@ impl FaultScheduler {
                 let is_recorded =
                     profile.has_leader || self.records_leader_substitutes && is_scheduled;
                 resolved.stand_in = resolved.stand_in.filter(|_| is_recorded);
-                if let (Action::Restart(nodes), Some(Scope::Step(step))) =
-                    (&mut resolved.action, self.scope_of_healing_step(number))
-                {
-                    nodes.retain(|node| self.active.was_stopped_by(step, *node));
+                if let (Action::Restart(nodes), Some(start)) = (&mut resolved.action, step.ends()) {
+                    nodes.retain(|node| self.active.was_stopped_by(start, *node));
                 }
                 if let Action::Shutdown(_, nodes) = &mut resolved.action {
                     nodes.extend(self.stopped_targets(fault));

@@ -127,7 +127,7 @@ impl FaultScheduler {
         }
         let following = self.pending_steps.get(&(number + 1));
         let length = following.map_or(0, |next| nanoseconds(next.at) - planned);
-        if step.fault.is_injection() && out.now + length / 2 > pacing.time_limit {
+        if step.is_injection() && out.now + length / 2 > pacing.time_limit {
             return;
         }
         if let Some(failover) = awaited.filter(|failover| failover.completed().is_none()) {
@@ -137,7 +137,7 @@ impl FaultScheduler {
         pacing.next_step += 1;
         pacing.step_length = length;
         pacing.delay = out.now - planned;
-        if step.fault.is_injection() {
+        if step.is_injection() {
             self.tracker.roles.stand_ins = pacing.stand_ins();
         }
         self.queue_step(number, out);
@@ -151,8 +151,7 @@ impl FaultScheduler {
         pacing.tried.extend(lost);
         // Rolling restarts and crash loops name their nodes, and are meant to be quick.
         let is_named = |pick: &Pick| matches!(pick, Pick::Node(_));
-        let names_nodes =
-            resolved.asked.clone().sets_mut().iter().any(|set| set.0.iter().any(is_named));
+        let names_nodes = resolved.asked.sets().iter().any(|set| set.0.iter().any(is_named));
         let may_hit_leader = resolved.leader.is_none_or(|leader| lost.contains(&leader));
         pacing.is_waiting =
             may_hit_leader && !names_nodes && FUTILE_WAIT_RATIO * pacing.futile <= now;

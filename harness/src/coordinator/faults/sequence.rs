@@ -6,12 +6,12 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use rashomon_nemesis::internal::language::directive::Directive;
 use rashomon_nemesis::internal::language::fault::Fault;
 use rashomon_nemesis::internal::language::nodes::Pick;
 use rashomon_nemesis::internal::language::role::Role;
+use rashomon_nemesis::internal::language::schedule::step::Step;
 use rashomon_nemesis::internal::language::wait::{Event, Wait};
-use rashomon_nemesis::{FaultPlan, Node};
+use rashomon_nemesis::{FaultPlan, Node, Schedule};
 
 use super::{FaultCommand, FaultScheduler};
 use crate::coordinator::clients::Completion;
@@ -68,8 +68,9 @@ enum Until {
 
 impl Sequence {
     pub(super) fn of(plan: &FaultPlan) -> Self {
-        let steps = plan.explicit_schedule().into_iter().flat_map(|it| it.sequence().keys());
-        Sequence { remaining: steps.copied().collect(), ..Sequence::default() }
+        let steps = plan.explicit_schedule().map_or(&[][..], Schedule::steps);
+        let remaining = (0..steps.len()).filter(|number| steps[*number].is_in_sequence()).collect();
+        Sequence { remaining, ..Sequence::default() }
     }
 
     pub(super) fn awaits_election(&self) -> bool {
@@ -122,7 +123,7 @@ impl Sequence {
 impl FaultScheduler {
     /// Returns whether step `number` belongs to the sequence.
     pub(super) fn is_in_sequence(&self, number: usize) -> bool {
-        self.plan.explicit_schedule().is_some_and(|it| it.sequence().contains_key(&number))
+        self.plan.step(number).is_some_and(Step::is_in_sequence)
     }
 
     /// Handles the response to a periodic poll for the leader.
@@ -130,9 +131,9 @@ impl FaultScheduler {
         self.sequence.has_started = true;
     }
 
-    /// Notes that step `number` acts now, so that a wait after it ignores earlier elections.
-    pub(super) fn on_step_acting(&mut self, number: usize) {
-        if self.is_in_sequence(number) && !self.directives.is_healing_own_fault(number) {
+    /// Notes that `step` acts now, so that a wait after it ignores earlier elections.
+    pub(super) fn on_step_acting(&mut self, step: &Step) {
+        if step.is_in_sequence() {
             self.sequence.has_elected = false;
         }
     }
@@ -158,12 +159,11 @@ impl FaultScheduler {
     }
 
     fn begin_sequence_step(&mut self, number: usize, profile: &Profile, out: &mut EffectQueue) {
-        let Some(mut step) = self.pending_steps.remove(&number) else { return };
-        let directive = self.plan.directive(number).cloned();
-        let is_arming = matches!(directive, Some(Directive::When(_)));
+        let Some(step) = self.pending_steps.remove(&number) else { return };
+        let is_arming = step.crash_point().is_some();
         let is_alternative =
             std::mem::replace(&mut self.sequence.is_arming, is_arming) && is_arming;
-        if let Some(Directive::Wait(wait)) = &directive {
+        if let Some(wait) = step.wait() {
             return self.begin_wait(number, wait, out);
         }
         let groups = &mut self.sequence.groups;
@@ -174,7 +174,7 @@ impl FaultScheduler {
             group.insert(number);
         }
         // Asking for the leader can take long, if a node is paused.
-        if !is_alternative && depends_on_leader(&mut step.fault, directive.as_ref()) {
+        if !is_alternative && depends_on_leader(&step) {
             self.pending_steps.insert(number, step);
             self.commands.push_back(FaultCommand::Inject(number));
         } else if !self.begin_directive(number, &step, out) {
@@ -201,7 +201,7 @@ impl FaultScheduler {
             Some(Event::Answer(nodes)) => {
                 Until::Answer(self.resolve_nodes(step, nodes, self.cluster.nodes.clone()))
             }
-            _ => Until::Deadline,
+            None => Until::Deadline,
         };
         self.sequence.waiting = Some(Waiting { step, since: out.now, until });
         let time = wait.choose_time(&mut self.plan.rng(step));
@@ -229,7 +229,7 @@ impl FaultScheduler {
         let Some(group) = group.cloned() else { return };
         if self.sequence.is_arming && Some(&group) == self.sequence.groups.last() {
             let is_alternative =
-                |it: &usize| matches!(self.plan.directive(*it), Some(Directive::When(_)));
+                |number: &usize| self.plan.step(*number).and_then(Step::crash_point).is_some();
             while self.sequence.remaining.front().is_some_and(is_alternative) {
                 self.sequence.remaining.pop_front();
             }
@@ -241,7 +241,7 @@ impl FaultScheduler {
     pub(super) fn end_sequence(&mut self, out: &mut EffectQueue) {
         self.sequence.waiting = None;
         let remaining = std::mem::take(&mut self.sequence.remaining);
-        let is_wait = |it: &usize| matches!(self.plan.directive(*it), Some(Directive::Wait(_)));
+        let is_wait = |number: &usize| self.plan.step(*number).and_then(Step::wait).is_some();
         if let Some(first) = remaining.front().filter(|_| !remaining.iter().all(is_wait)) {
             let steps = many(remaining.len(), "step");
             let sentence = format!("the workload ended with {steps} of the sequence left");
@@ -254,11 +254,10 @@ impl FaultScheduler {
 }
 
 /// Returns whether the nodes that a step acts on depend on which node leads.
-pub(super) fn depends_on_leader(fault: &mut Fault, directive: Option<&Directive>) -> bool {
-    let is_relative = |pick: &Pick| {
-        *pick == Pick::Leader || matches!(Role::of(*pick), Some(Role::Follower | Role::Followers))
-    };
-    matches!(fault, Fault::Transfer(_))
-        || fault.sets_mut().iter().any(|set| set.0.iter().any(is_relative))
-        || directive.is_some_and(|it| it.nodes().0.iter().any(is_relative))
+pub(super) fn depends_on_leader(step: &Step) -> bool {
+    let is_relative =
+        |pick: &Pick| matches!(pick, Pick::Leader | Pick::Role(Role::Follower | Role::Followers));
+    let mut sets = step.fault().into_iter().flat_map(Fault::sets).chain(step.nodes());
+    matches!(step.fault(), Some(Fault::Transfer(_)))
+        || sets.any(|set| set.0.iter().any(is_relative))
 }

@@ -1,4 +1,4 @@
-//! Implements the schedule directive `space crash-points by TIME`: many crash points are armed at
+//! Implements the setting `space crash-points by TIME`: many crash points are armed at
 //! once, but fire one at a time.
 //!
 //! When one crash point is reached, the others are disarmed. They are re-armed once the injected
@@ -9,6 +9,7 @@ use super::FaultScheduler;
 use crate::coordinator::effects::Alarm;
 use crate::coordinator::machine::EffectQueue;
 use crate::operation::entry::nanoseconds;
+use rashomon_nemesis::internal::language::schedule::step::Step;
 
 /// The state that lets only one crash point fire at a time. `Taken` and `Recovering` hold the index
 /// of the step that fired last.
@@ -33,7 +34,8 @@ impl FaultScheduler {
         number: usize,
         out: &mut EffectQueue,
     ) -> bool {
-        if self.plan.spacing().is_none() || self.plan.directive(number).is_none() {
+        if self.plan.spacing().is_none() || !self.plan.step(number).is_some_and(Step::is_directive)
+        {
             return false;
         }
         self.pending_steps

@@ -85,7 +85,8 @@ impl FaultScheduler {
                 Pick::Node(named) => named == node,
                 _ if roles.spared.contains(node) => false,
                 Pick::Everyone => true,
-                _ => Role::of(*pick) == Some(Role::Victim) && roles.victims.contains(node),
+                Pick::Role(Role::Victim) => roles.victims.contains(node),
+                _ => false,
             })
         };
         let has_lost_power = |node: &Node| {

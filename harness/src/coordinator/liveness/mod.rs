@@ -398,7 +398,7 @@ impl Run {
         let Some(first_fault) = self.faults.first_injected else { return };
         let length = self.out.now - first_fault.max(liveness.last_success);
         let noticed = first_fault + liveness.election_time / HEARTBEATS_PER_ELECTION;
-        let has_healed = self.executed_steps().iter().any(|step| !step.fault.is_injection());
+        let has_healed = self.executed_steps().iter().any(|step| !step.is_injection());
         let is_frozen = liveness.last_success < noticed
             && has_healed
             && length >= liveness.election_time.saturating_mul(2);

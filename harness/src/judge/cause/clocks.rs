@@ -24,7 +24,7 @@ impl ClockChange {
     fn of(fault: &FaultSpan, node: &str, end: u64) -> Option<Self> {
         let Injected::Action(Action::Node(kind, nodes)) = fault.injected() else { return None };
         let (jump_ns, rate) = match kind {
-            NodeFault::ClockJump(_) => (kind.jump_ns()?, None),
+            NodeFault::ClockJump(jump) => (jump.ns, None),
             NodeFault::ClockDrift(rate) => (0, Some(rate.get())),
             // A strobing clock alternates between fast and slow, so it runs at normal speed on
             // average.

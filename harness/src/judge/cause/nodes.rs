@@ -214,8 +214,8 @@ fn node_effect(fault: NodeFault) -> (EffectKind, String) {
             (EffectKind::Throttled, format!("was limited to {share} of a CPU"))
         }
         NodeFault::Squeeze => (EffectKind::OutOfMemory, "could not allocate memory".to_owned()),
-        NodeFault::ClockJump(by) => {
-            let (by, direction) = fault.backward_jump().map_or((by, "ahead"), |by| (by, "back"));
+        NodeFault::ClockJump(jump) => {
+            let (by, direction) = (jump.size(), jump.direction());
             (
                 EffectKind::WrongClock,
                 format!("had a clock that jumped {:.1} s {direction}", by.as_secs_f64()),

@@ -8,6 +8,7 @@ use super::InjectError;
 use crate::inject::external_clock;
 use crate::inject::network::Network;
 use crate::inject::processes::process::NodeProcess;
+use crate::language::fault::node_fault::Jump;
 use crate::language::fault::node_fault::{KeptFaults, NodeFault, Part, Percent};
 use crate::language::syntax::display_time;
 
@@ -19,13 +20,10 @@ pub(super) struct ClockOffset {
     back: Duration,
 }
 
-/// Adds the jump of a [`NodeFault::ClockJump`].
-impl AddAssign<Duration> for ClockOffset {
-    fn add_assign(&mut self, by: Duration) {
-        match NodeFault::ClockJump(by).backward_jump() {
-            Some(back) => self.back = self.back.saturating_add(back),
-            None => self.ahead = self.ahead.saturating_add(by),
-        }
+impl AddAssign<Jump> for ClockOffset {
+    fn add_assign(&mut self, jump: Jump) {
+        let sum = if jump.is_backward() { &mut self.back } else { &mut self.ahead };
+        *sum = sum.saturating_add(jump.size());
     }
 }
 
@@ -108,8 +106,8 @@ impl ActiveFaults {
         let healthy = ActiveFaults::default();
         let ClockOffset { ahead, back } = self.clock_offset;
         let node_faults = [
-            (!ahead.is_zero(), NodeFault::ClockJump(ahead)),
-            (!back.is_zero(), NodeFault::jump_back(back)),
+            (!ahead.is_zero(), NodeFault::ClockJump(Jump::ahead(ahead))),
+            (!back.is_zero(), NodeFault::ClockJump(Jump::back(back))),
             (self.clock_rate != healthy.clock_rate, self.clock_rate),
             (self.sync_delay != healthy.sync_delay, NodeFault::Stall(self.sync_delay)),
             // Only built-in nodes need the full-disk fault again. An external process has a real
@@ -171,7 +169,7 @@ impl ActiveFaults {
                 }
             }
             Part::Clock => {
-                self.has_jumped &= keeps(NodeFault::ClockJump(Duration::ZERO));
+                self.has_jumped &= keeps(NodeFault::ClockJump(Jump::default()));
                 if !keeps(before.clock_rate) {
                     self.clock_rate = healthy.clock_rate;
                 }
@@ -250,10 +248,10 @@ pub(super) async fn inject_node_fault<W: Network>(
         NodeFault::Pause => return Ok(process.pause().await?),
         NodeFault::SlowCpu(share) => return Ok(process.throttle(share)?),
         NodeFault::Squeeze => return Ok(process.limit_memory()?),
-        NodeFault::ClockJump(by) => match node_fault.backward_jump() {
-            Some(back) => format!("rewind {}", back.as_nanos()),
-            None => format!("clock-jump {}", by.as_nanos()),
-        },
+        NodeFault::ClockJump(jump) if jump.is_backward() => {
+            format!("rewind {}", jump.size().as_nanos())
+        }
+        NodeFault::ClockJump(jump) => format!("clock-jump {}", jump.ns),
         NodeFault::ClockDrift(rate) => format!("rate {}", rate.get()),
         NodeFault::ClockStrobe(period) => format!("clock-strobe {}", period.as_nanos()),
         NodeFault::Stall(by) => format!("stall {}", by.as_nanos()),

@@ -73,8 +73,8 @@ pub enum Fault {
     Transfer(NodeSet),
     /// Injects a process, clock or disk fault on running nodes.
     Node(NodeFault, NodeSet),
-    /// Heals one category of node fault (process, clock or disk) on every node.
-    Cure(Part),
+    /// Heals one category of node fault (process, clock or disk) on these nodes. `None` heals all.
+    Cure(Part, Option<NodeSet>),
     /// Corrupts, saves or rolls back the data files of these nodes, if they are down.
     File(FileFault, NodeSet),
 }
@@ -191,7 +191,7 @@ impl Fault {
             Fault::Retire(_) => "retire",
             Fault::Transfer(_) => "transfer",
             Fault::Node(node_fault, _) => node_fault.verb(),
-            Fault::Cure(part) => part.heal_verb(),
+            Fault::Cure(part, _) => part.heal_verb(),
             Fault::File(file_fault, _) => file_fault.name(),
         }
     }
@@ -199,7 +199,7 @@ impl Fault {
     /// Returns `true` if this injects a fault or reconfigures the cluster, and `false` if it heals
     /// a fault.
     pub fn is_injection(&self) -> bool {
-        !matches!(self, Fault::Heal | Fault::Restart(_) | Fault::Cure(_))
+        !matches!(self, Fault::Heal | Fault::Restart(_) | Fault::Cure(..))
     }
 
     /// Returns the step that heals this fault, if there is one.
@@ -207,7 +207,7 @@ impl Fault {
         match self {
             Fault::Link(..) => Some(Fault::Heal),
             Fault::Shutdown(..) => Some(Fault::Restart(None)),
-            Fault::Node(node_fault, _) => Some(Fault::Cure(node_fault.part())),
+            Fault::Node(node_fault, _) => Some(Fault::Cure(node_fault.part(), None)),
             _ => None,
         }
     }
@@ -275,7 +275,7 @@ impl Fault {
             Fault::Node(node_fault, set) => {
                 Action::Node(*node_fault, only_element(resolver.resolve([set])))
             }
-            Fault::Cure(part) => Action::Cure(*part),
+            Fault::Cure(part, _) => Action::Cure(*part),
             Fault::File(file_fault, set) => {
                 Action::File(*file_fault, only_element(resolver.resolve([set])))
             }
@@ -289,18 +289,7 @@ impl Fault {
     /// # Errors
     /// Returns the first unknown node.
     pub(crate) fn check(&self, nodes: &BTreeSet<Node>) -> Result<(), UnknownNode> {
-        let sets = match self {
-            Fault::Link(_, partition) => partition.node_sets(),
-            Fault::Shutdown(_, set)
-            | Fault::Restart(Some(set))
-            | Fault::Remove(set)
-            | Fault::Retire(set)
-            | Fault::Transfer(set)
-            | Fault::Node(_, set)
-            | Fault::File(_, set) => vec![set],
-            Fault::Heal | Fault::Restart(None) | Fault::Add(_) | Fault::Cure(_) => Vec::new(),
-        };
-        match sets.iter().flat_map(|set| set.named()).find(|node| !nodes.contains(node)) {
+        match self.sets().iter().flat_map(|set| set.named()).find(|node| !nodes.contains(node)) {
             Some(node) => Err(UnknownNode { node, size: nodes.len() }),
             None => Ok(()),
         }
@@ -318,6 +307,22 @@ impl Fault {
     }
 
     /// Returns the node sets that the fault names.
+    pub fn sets(&self) -> Vec<&NodeSet> {
+        match self {
+            Fault::Link(_, partition) => partition.node_sets(),
+            Fault::Shutdown(_, set)
+            | Fault::Restart(Some(set))
+            | Fault::Cure(_, Some(set))
+            | Fault::Remove(set)
+            | Fault::Retire(set)
+            | Fault::Transfer(set)
+            | Fault::Node(_, set)
+            | Fault::File(_, set) => vec![set],
+            Fault::Heal | Fault::Restart(None) | Fault::Add(_) | Fault::Cure(_, None) => Vec::new(),
+        }
+    }
+
+    /// Like [`sets`](Self::sets), but mutable.
     pub fn sets_mut(&mut self) -> Vec<&mut NodeSet> {
         match self {
             Fault::Link(_, Partition::Splits(splits)) => {
@@ -325,6 +330,7 @@ impl Fault {
             }
             Fault::Shutdown(_, set)
             | Fault::Restart(Some(set))
+            | Fault::Cure(_, Some(set))
             | Fault::Remove(set)
             | Fault::Retire(set)
             | Fault::Transfer(set)
@@ -334,7 +340,7 @@ impl Fault {
             | Fault::Heal
             | Fault::Restart(None)
             | Fault::Add(_)
-            | Fault::Cure(_) => Vec::new(),
+            | Fault::Cure(_, None) => Vec::new(),
         }
     }
 
@@ -362,7 +368,9 @@ impl Fault {
         }
         if let Some(part) = Part::ALL.into_iter().find(|part| part.heal_verb() == word) {
             cursor.advance();
-            return Ok(Fault::Cure(part));
+            let names_nodes = !matches!(cursor.peek(), "" | "\n" | ";" | "for");
+            let nodes = names_nodes.then(|| NodeSet::parse(cursor)).transpose()?;
+            return Ok(Fault::Cure(part, nodes));
         }
         let unknown = cursor.unknown_name_error("fault", &fault_keywords());
         cursor.advance();
@@ -450,13 +458,14 @@ impl fmt::Display for Fault {
             }
             Fault::Shutdown(_, set)
             | Fault::Restart(Some(set))
+            | Fault::Cure(_, Some(set))
             | Fault::Remove(set)
             | Fault::Retire(set)
             | Fault::File(_, set) => write!(f, " {set}"),
             Fault::Add(Some(nodes)) => write!(f, " {}", NodeSet::nodes(nodes.iter().copied())),
             Fault::Transfer(set) => write!(f, " to {set}"),
             Fault::Node(node_fault, set) => node_fault.write(set, f),
-            Fault::Heal | Fault::Restart(None) | Fault::Add(None) | Fault::Cure(_) => Ok(()),
+            Fault::Heal | Fault::Restart(None) | Fault::Add(None) | Fault::Cure(_, None) => Ok(()),
         }
     }
 }

@@ -19,9 +19,8 @@ pub enum NodeFault {
     SlowCpu(Percent),
     /// Out of memory: the process cannot allocate more, and exits when it tries to.
     Squeeze,
-    /// Clock jump: the clock moves forward by this duration and keeps its rate. [`NodeFault::jump_back`]
-    /// encodes a backward jump in this variant, and [`NodeFault::jump_ns`] decodes both directions.
-    ClockJump(Duration),
+    /// The clock jumps and keeps its rate. A backward jump does not affect monotonic clocks.
+    ClockJump(Jump),
     /// The clock runs at this percentage of its normal rate.
     ClockDrift(Percent),
     /// The clock alternates between 190% and 10% of its normal rate, each for this duration.
@@ -32,6 +31,41 @@ pub enum NodeFault {
     FullDisk,
     /// Fsync failure: the next sync fails, and the node stops. Unsynced data may be lost.
     FsyncFailure,
+}
+
+/// The signed size of a clock jump, which is at most 292 years in each direction.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Jump {
+    /// In nanoseconds. It is negative for a backward jump.
+    pub ns: i64,
+}
+
+#[doc(hidden)]
+impl Jump {
+    /// Returns a forward jump.
+    pub fn ahead(size: Duration) -> Self {
+        Jump { ns: i64::try_from(size.as_nanos()).unwrap_or(i64::MAX) }
+    }
+
+    /// Returns a backward jump.
+    pub fn back(size: Duration) -> Self {
+        Jump { ns: -Jump::ahead(size).ns }
+    }
+
+    /// Returns the size of the jump, without its direction.
+    pub fn size(self) -> Duration {
+        Duration::from_nanos(self.ns.unsigned_abs())
+    }
+
+    /// Returns whether the clock is set back.
+    pub fn is_backward(self) -> bool {
+        self.ns < 0
+    }
+
+    /// Returns `ahead` or `back`.
+    pub fn direction(self) -> &'static str {
+        if self.is_backward() { "back" } else { "ahead" }
+    }
 }
 
 /// A percentage from 1 to 1000.
@@ -99,7 +133,7 @@ impl FromIterator<(Node, NodeFault)> for KeptFaults {
 }
 
 /// The component of a node that a fault affects: its process, clock or disk. A healing step heals
-/// all faults of one component, unless a [`Scope`](crate::language::schedule::Scope) limits it.
+/// the faults of one component.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Part {
     /// The process. Healing resumes it and lifts CPU and memory limits.
@@ -134,46 +168,19 @@ impl Part {
     }
 }
 
-/// Maximum size of a backward clock jump: 292 years.
-const JUMP_MAX: Duration = Duration::from_nanos(i64::MAX as u64);
-
 impl NodeFault {
     /// One fault of each kind, with placeholder parameters.
     const KINDS: [NodeFault; 9] = [
         NodeFault::Pause,
         NodeFault::SlowCpu(Percent::WHOLE),
         NodeFault::Squeeze,
-        NodeFault::ClockJump(Duration::ZERO),
+        NodeFault::ClockJump(Jump { ns: 0 }),
         NodeFault::ClockDrift(Percent::WHOLE),
         NodeFault::ClockStrobe(Duration::ZERO),
         NodeFault::Stall(Duration::ZERO),
         NodeFault::FullDisk,
         NodeFault::FsyncFailure,
     ];
-
-    /// Returns the fault that sets the wall clock back by `by`. Monotonic clocks are unaffected.
-    ///
-    /// The result is a [`NodeFault::ClockJump`] whose duration has wrapped around below zero, because
-    /// this enum is exhaustive and cannot get another variant.
-    pub fn jump_back(by: Duration) -> Self {
-        NodeFault::ClockJump(Duration::MAX - by.min(JUMP_MAX))
-    }
-
-    /// Returns the size of a backward clock jump, or `None` for any other fault.
-    pub fn backward_jump(self) -> Option<Duration> {
-        match self {
-            NodeFault::ClockJump(by) => Some(Duration::MAX - by).filter(|back| *back <= JUMP_MAX),
-            _ => None,
-        }
-    }
-
-    /// Returns the size of a clock jump in nanoseconds, which is negative for a backward jump.
-    /// Returns `None` for any other fault.
-    pub fn jump_ns(self) -> Option<i64> {
-        let NodeFault::ClockJump(by) = self else { return None };
-        let ns = |by: Duration| i64::try_from(by.as_nanos()).unwrap_or(i64::MAX);
-        Some(self.backward_jump().map_or(ns(by), |back| -ns(back)))
-    }
 
     /// Returns the schedule keywords of all node faults.
     pub(crate) fn names() -> [&'static str; 9] {
@@ -228,8 +235,8 @@ impl NodeFault {
                 format!("{names} limited to {share} of a processor's time")
             }
             NodeFault::Squeeze => format!("{names} cannot allocate more memory"),
-            NodeFault::ClockJump(by) => {
-                let (direction, by) = self.backward_jump().map_or(("ahead", by), |by| ("back", by));
+            NodeFault::ClockJump(jump) => {
+                let (direction, by) = (jump.direction(), jump.size());
                 format!(
                     "clock{noun_suffix} of {names} jump{verb_suffix} {direction} by {}",
                     display_time(by)
@@ -272,8 +279,8 @@ impl NodeFault {
             | NodeFault::FsyncFailure => self,
             NodeFault::SlowCpu(_) => NodeFault::SlowCpu(cursor.parse_at_percent(99)?),
             NodeFault::ClockJump(_) => match cursor.parse_by_signed_duration()? {
-                (true, by) => NodeFault::jump_back(by),
-                (false, by) => NodeFault::ClockJump(by),
+                (true, by) => NodeFault::ClockJump(Jump::back(by)),
+                (false, by) => NodeFault::ClockJump(Jump::ahead(by)),
             },
             NodeFault::ClockDrift(_) => NodeFault::ClockDrift(cursor.parse_at_percent(1000)?),
             NodeFault::ClockStrobe(_) => NodeFault::ClockStrobe(cursor.parse_period()?),
@@ -286,13 +293,12 @@ impl NodeFault {
     /// 3s`.
     pub(crate) fn write(self, set: &NodeSet, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, " {set}")?;
-        if let Some(by) = self.backward_jump() {
-            return write!(f, " by -{}", display_time(by));
-        }
         match self {
-            NodeFault::ClockJump(by) | NodeFault::Stall(by) => {
-                write!(f, " by {}", display_time(by))
+            NodeFault::ClockJump(jump) => {
+                let sign = if jump.is_backward() { "-" } else { "" };
+                write!(f, " by {sign}{}", display_time(jump.size()))
             }
+            NodeFault::Stall(by) => write!(f, " by {}", display_time(by)),
             NodeFault::ClockDrift(rate) | NodeFault::SlowCpu(rate) => write!(f, " at {rate}"),
             NodeFault::ClockStrobe(period) => write!(f, " every {}", display_time(period)),
             NodeFault::Pause
@@ -315,16 +321,16 @@ mod tests {
             ("-3s", -3_000_000_000, "jumps back by 3s"),
             ("-250 ms", -250_000_000, "jumps back by 0.25s"),
             ("-1", -1_000_000_000, "jumps back by 1s"),
-            ("-0s", 0, "jumps back by 0s"),
+            ("-0s", 0, "jumps ahead by 0s"),
             ("-1000h", -3_600_000_000_000_000, "jumps back by 3600000s"),
         ] {
             let fault: Fault = format!("clock-jump n1 by {text}").parse().expect(text);
             assert_eq!(fault.to_string().parse(), Ok(fault.clone()));
             let Fault::Node(jump, _) = fault else { panic!("{fault}") };
-            assert_eq!(jump.jump_ns(), Some(ns));
+            assert_eq!(jump, NodeFault::ClockJump(Jump { ns }));
             assert_eq!(jump.sentence("n1"), format!("clock of n1 {sentence}"));
         }
-        assert_eq!(NodeFault::jump_back(Duration::MAX).jump_ns(), Some(-i64::MAX));
+        assert_eq!(Jump::back(Duration::MAX).ns, -i64::MAX);
         for text in ["clock-jump n1 by -", "clock-jump n1 by --1s", "stall n1 by -1s"] {
             assert!(text.parse::<Fault>().is_err(), "{text}");
         }

@@ -236,7 +236,6 @@ impl FaultPlan {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::language::schedule::Step;
     use crate::language::schedule::random::generate::FaultKind;
 
     fn drawn(kinds: &str, swarm: bool, seed: u64, time: Duration) -> FaultPlan {
@@ -254,7 +253,7 @@ mod tests {
             let steps = schedule.steps();
             for (first, injects) in [(0, true), (1, false)] {
                 let pairs = steps[first..].chunks_exact(2);
-                assert!(pairs.clone().all(|pair| pair[0].fault.is_injection() == injects));
+                assert!(pairs.clone().all(|pair| pair[0].is_injection() == injects));
                 let total: Duration = pairs.clone().map(|pair| pair[1].at - pair[0].at).sum();
                 let ratio = total.div_duration_f64(interval) / pairs.len() as f64;
                 assert!((0.95..1.05).contains(&ratio), "{interval:?}: {ratio}");
@@ -275,10 +274,14 @@ mod tests {
                 continue;
             };
             accepted += 1;
-            let injected = schedule.steps().iter().filter_map(|it| FaultKind::of(&it.fault));
+            let injected =
+                schedule.steps().iter().filter_map(|it| it.fault().and_then(FaultKind::of));
             assert!(plan.kinds().0.is_subset(&injected.collect()), "{schedule}");
-            let Step { at, fault, .. } = schedule.steps().last().expect("a step");
-            assert!(*at < time && plan.kinds().0.iter().any(|it| it.healing_step() == *fault));
+            let last = schedule.steps().last().expect("a step");
+            assert!(
+                last.at < time
+                    && plan.kinds().0.iter().any(|it| last.fault() == Some(&it.healing_step()))
+            );
         }
         assert!(accepted > 1_000, "{accepted}");
     }
@@ -316,7 +319,7 @@ mod tests {
             assert_eq!((plan.has_power_loss(), plan.needs_disks()), (true, fills_disks));
             let steps = |plan: &FaultPlan, verb: &str| {
                 let steps = plan.steps().map(|(_, step)| step);
-                Vec::from_iter(steps.filter(|step| step.fault.verb() == verb))
+                Vec::from_iter(steps.filter(|step| step.verb() == verb))
             };
             assert_eq!(steps(&plan, "pause"), steps(&usual, "pause"));
             let verbs = ["power-loss", "full-disk", "stall", "fsync-failure"];

@@ -12,6 +12,7 @@
 use std::collections::BTreeSet;
 
 use super::Schedule;
+use super::step::Step;
 use crate::language::nodes::{Node, is_selector};
 use crate::language::syntax::{Cursor, NODE_PREFIX, ParseError, SELECTOR_PREFIX};
 
@@ -65,9 +66,9 @@ impl Schedule {
         })
     }
 
-    /// Returns the step with this index for a message, with the names of its nodes.
-    pub fn step_with_names(&self, step: usize) -> String {
-        Schedule::name_nodes(&self.step_text(step).unwrap_or_default(), &self.names)
+    /// Returns `step` for a message, with the names of its nodes.
+    pub fn step_with_names(&self, step: &Step) -> String {
+        Schedule::name_nodes(&step.to_string(), &self.names)
     }
 
     /// Returns the keywords, such as `majority`, that stand in place of nodes in the steps. Leaves

@@ -10,8 +10,9 @@ use proptest::test_runner::RngSeed;
 use crate::language::fault::Fault;
 use crate::language::nodes::Node;
 use crate::language::role::Role;
+use crate::language::schedule::Schedule;
 use crate::language::schedule::random::plan::FaultPlan;
-use crate::language::schedule::{Schedule, Step};
+use crate::language::schedule::step::Step;
 
 /// Every form of a step in a sequence, as it is printed. `NODES` stands for a selector.
 const STEPS: [&str; 28] = [
@@ -81,8 +82,7 @@ proptest! {
         prop_assert_eq!(&parsed.to_string().parse::<Schedule>().unwrap(), &parsed);
         let compact = format!("seed 3; {}", parsed.compact_lines().join("; "));
         prop_assert_eq!(&compact.parse::<Schedule>().unwrap(), &parsed);
-        let settings = (parsed.lists_crash_points(), parsed.spacing());
-        prop_assert_eq!(&Schedule::of_lines(3, &parsed.typed_lines(), settings).unwrap(), &parsed);
+        prop_assert_eq!(&parsed.draft().expand().unwrap(), &parsed);
         let later = |step: &Step| Some(Step { at: step.at + Duration::from_secs(1), ..step.clone() });
         prop_assert_eq!(sequence(parsed.filter_map(later).lines()), sequence(parsed.lines()));
         let plan = FaultPlan::Given(parsed);
@@ -105,8 +105,7 @@ fn a_step_asks_the_same_of_a_store_with_a_time_and_in_a_sequence() {
     for step in STEPS.map(|it| it.replace("NODES", "victim")) {
         let needs = |text: String| {
             let schedule: Schedule = text.parse().expect(&text);
-            let (directives, simulated) =
-                (schedule.directives().count(), schedule.check_simulated());
+            let (directives, simulated) = (schedule.has_directives(), schedule.check_simulated());
             let plan = FaultPlan::Given(schedule);
             let needs = [plan.needs_disks(), plan.needs_supervisor(), plan.changes_members()];
             (plan.kinds(), directives, simulated, needs)

@@ -7,19 +7,26 @@
 //! allow async-io
 //! ```
 
-use std::time::Duration;
+use serde::{Deserialize, Serialize};
 
-use super::Schedule;
-use crate::language::syntax::{Cursor, ParseError, display_short_time};
+use crate::language::syntax::{Cursor, ParseError, TextDuration, display_short_time};
 
 /// The settings of a schedule, each of which has its own line.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub(super) struct Settings {
-    pub(super) lists_crash_points: bool,
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Settings {
+    /// Whether the run records which crash points the nodes reach.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub lists_crash_points: bool,
     /// The minimum interval between crash points.
-    pub(super) spacing: Option<Duration>,
-    pub(super) tracks_first_start: bool,
-    pub(super) allows_async_io: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub spacing: Option<TextDuration>,
+    /// Whether a power loss may also discard what a node wrote and did not sync before the workload.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub tracks_first_start: bool,
+    /// Whether traced nodes may use asynchronous I/O.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub allows_async_io: bool,
 }
 
 impl Settings {
@@ -33,7 +40,7 @@ impl Settings {
             self.lists_crash_points = true;
         } else if cursor.consume_if("space") {
             expect_words(cursor, "crash-points by")?;
-            self.spacing = Some(cursor.parse_time()?);
+            self.spacing = Some(TextDuration(cursor.parse_time()?));
         } else if cursor.consume_if("track") {
             expect_words(cursor, "first-start")?;
             self.tracks_first_start = true;
@@ -46,8 +53,8 @@ impl Settings {
     }
 
     /// Returns a line for each setting that differs from its default.
-    pub(super) fn lines(self) -> Vec<String> {
-        let spacing = self.spacing.map(display_short_time);
+    pub fn lines(self) -> Vec<String> {
+        let spacing = self.spacing.map(|time| display_short_time(time.0));
         let lines = [
             self.lists_crash_points.then(|| "list crash-points".to_owned()),
             spacing.map(|time| format!("space crash-points by {time}")),
@@ -64,43 +71,4 @@ fn expect_words(cursor: &mut Cursor<'_>, words: &str) -> Result<(), ParseError> 
     words
         .split(' ')
         .try_for_each(|word| cursor.parse_token(&expected, |found| (found == word).then_some(())))
-}
-
-#[doc(hidden)]
-impl Schedule {
-    /// Returns the minimum interval between crash points, if the schedule sets one with `space
-    /// crash-points by`.
-    pub fn spacing(&self) -> Option<Duration> {
-        self.settings.spacing
-    }
-
-    pub(crate) fn lists_crash_points(&self) -> bool {
-        self.settings.lists_crash_points
-    }
-
-    /// Returns whether the schedule has the line `track first-start`, with which a power loss may
-    /// also discard what a node wrote and did not sync before the workload.
-    pub fn tracks_first_start(&self) -> bool {
-        self.settings.tracks_first_start
-    }
-
-    /// Returns whether the schedule has the line `allow async-io`, with which traced nodes may use
-    /// asynchronous I/O.
-    pub fn allows_async_io(&self) -> bool {
-        self.settings.allows_async_io
-    }
-
-    /// Returns the schedule with or without the line `track first-start`.
-    #[must_use]
-    pub fn with_first_start_tracked(mut self, is_tracked: bool) -> Self {
-        self.settings.tracks_first_start = is_tracked;
-        self
-    }
-
-    /// Returns the schedule with or without the line `allow async-io`.
-    #[must_use]
-    pub fn with_async_io(mut self, is_allowed: bool) -> Self {
-        self.settings.allows_async_io = is_allowed;
-        self
-    }
 }

@@ -104,14 +104,14 @@ impl DrillTally {
         let results = self.results.entry(drill.activity.clone()).or_default();
         results.counts.runs += 1;
         let effective = BTreeSet::from_iter(outcome.effective.iter().copied());
-        let length = timeline.cycle.unwrap_or(timeline.steps.len()).max(1);
-        let count = timeline.steps.len().div_ceil(length);
-        for (number, cycle) in timeline.steps.chunks(length).enumerate() {
+        let length = timeline.cycle.unwrap_or(timeline.schedule.steps.len()).max(1);
+        let count = timeline.schedule.steps.len().div_ceil(length);
+        for (number, cycle) in timeline.schedule.steps.chunks(length).enumerate() {
             let took_effect = |position: usize| effective.contains(&(number * length + position));
             let has_fired = drill.interrupts_at.is_some_and(took_effect);
             let awaited = cycle.iter().position(StepExt::waits_for_crash_point);
             let mut provoking = (0..awaited.unwrap_or(cycle.len()))
-                .filter(|at| Some(*at) != drill.interrupts_at && cycle[*at].kind().is_some())
+                .filter(|at| Some(*at) != drill.interrupts_at && cycle[*at].fault_kind().is_some())
                 .peekable();
             let is_provoked = provoking.peek().is_some() && provoking.all(took_effect);
             // The fault that follows an expired wait interrupts only an activity that never ends.

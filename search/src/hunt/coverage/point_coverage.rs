@@ -76,7 +76,8 @@ impl CrashPointStats {
         };
         // Each cycle may restart the node, which then repeats the calls of its start.
         let cycles =
-            trial.timeline.cycle.map_or(0, |cycle| trial.timeline.steps.len() / cycle) as u64;
+            trial.timeline.cycle.map_or(0, |cycle| trial.timeline.schedule.steps.len() / cycle)
+                as u64;
         let of_starts = nodes * cycles * self.first_start_visits.min(CALLS_PER_START_MAX);
         let is_frequent = visits.saturating_sub(of_starts) * ORDINARY_INTERVAL_MAX
             >= trial.timeline.length * nodes;

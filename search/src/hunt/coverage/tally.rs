@@ -54,7 +54,7 @@ impl Tally {
     pub(crate) fn add(&mut self, Entry { record, note }: &Entry) {
         let timeline = &note.trial.timeline;
         // The hundreds of kills in drills say nothing about what walks have tested.
-        let effective = note.outcome.tested_steps(timeline).filter_map(|step| step.kind());
+        let effective = note.outcome.tested_steps(timeline).filter_map(|step| step.fault_kind());
         for kind in effective.chain(timeline.fault_kinds()) {
             *self.faults.entry(kind).or_default() += usize::from(note.trial.drill.is_none());
         }

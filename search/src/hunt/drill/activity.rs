@@ -3,10 +3,11 @@
 use std::fmt;
 
 use rashomon_nemesis::internal::language::fault::Fault;
+use rashomon_nemesis::internal::language::schedule::step::Step;
 use serde::{Deserialize, Serialize};
 
 use crate::hunt::search_space::store_config::{StoreConfig, TRANSFER_LEADER, UPGRADE};
-use crate::hunt::timeline::step::{Step, StepExt};
+use crate::hunt::timeline::step::StepExt;
 use crate::hunt::walk::takes_out_of_service;
 
 /// Something that a store does. The order is that of the summary's table.
@@ -36,8 +37,8 @@ impl Activity {
     pub(in crate::hunt) fn all_of(target: &StoreConfig) -> Vec<Activity> {
         let has = |is_wanted: &dyn Fn(&Step) -> bool| target.steps.iter().any(is_wanted);
         let has_peers = target.exposed_count() > 1 && has(&takes_out_of_service);
-        let can_add = has(&|step| matches!(step.step.fault, Fault::Add(_)));
-        let can_retire = has(&|step| matches!(step.step.fault, Fault::Retire(_)));
+        let can_add = has(&|step| matches!(step.fault(), Some(Fault::Add(_))));
+        let can_retire = has(&|step| matches!(step.fault(), Some(Fault::Retire(_))));
         let fixed = [
             (Activity::Writes, true),
             (Activity::FirstStart, target.can_trace && target.resumes_first_start),

@@ -15,7 +15,6 @@ use crate::hunt::coverage::point_coverage::Anchor;
 use crate::hunt::generate::{Generator, Settings, Timers};
 use crate::hunt::search_space::drill_weight;
 use crate::hunt::search_space::store_config::StoreConfig;
-use crate::hunt::timeline::step::StepExt;
 use crate::hunt::trial::Trial;
 
 /// Share of the drills that use a cluster although their activity needs no peers.
@@ -87,7 +86,7 @@ impl Generator<'_> {
             stage.target.steps.retain(|step| step.verb() != POWER_LOSS);
         }
         let mut trial = self.trial_of(drill, stage, load, &anchors)?;
-        trial.timeline.tracks_first_start =
+        trial.timeline.schedule.settings.tracks_first_start =
             trial.timeline.has_power_loss() && self.rng.random_bool(FIRST_START_TRACKING_SHARE);
         Some(trial)
     }

@@ -8,11 +8,14 @@ use rand::seq::{IndexedRandom, IteratorRandom};
 use rand_chacha::ChaCha8Rng;
 use rashomon_harness::internal::system::variation::log_uniform;
 use rashomon_nemesis::Shutdown;
-use rashomon_nemesis::internal::language::directive::{Directive, Then, When};
 use rashomon_nemesis::internal::language::fault::crash_point::{CallError, CrashPoint};
 use rashomon_nemesis::internal::language::fault::{Fault, Partition};
 use rashomon_nemesis::internal::language::nodes::{NodeSet, Pick};
 use rashomon_nemesis::internal::language::role::Role;
+use rashomon_nemesis::internal::language::schedule::step::Step;
+use rashomon_nemesis::internal::language::schedule::step::StepKind;
+use rashomon_nemesis::internal::language::schedule::when::Then;
+use rashomon_nemesis::internal::language::schedule::when::When;
 use rashomon_nemesis::internal::language::wait::Event;
 
 use super::activity::Activity;
@@ -21,7 +24,7 @@ use crate::hunt::coverage::point_coverage::any_disk_call;
 use crate::hunt::generate::round;
 use crate::hunt::search_space::store_config::{StoreConfig, TRANSFER_LEADER};
 use crate::hunt::timeline::step;
-use crate::hunt::timeline::step::{Step, StepExt};
+use crate::hunt::timeline::step::StepExt;
 use crate::hunt::walk::takes_out_of_service;
 
 /// The longest wait for an admin action or a membership change.
@@ -91,8 +94,8 @@ impl Cycle {
             }
             when.hold = match when.then {
                 Then::Continue => Duration::from_millis(round(log_uniform(20..=1_000, rng))),
-                Then::Fault => hold_time(rng),
-                _ => Duration::ZERO,
+                Then::Fault(_) => hold_time(rng),
+                Then::Fail(_) => Duration::ZERO,
             };
             when.point = point;
         }
@@ -109,10 +112,13 @@ pub(super) fn hold_time(rng: &mut ChaCha8Rng) -> Duration {
 /// Returns `step` for `nodes`. A network fault cuts them off from the rest.
 pub(super) fn aimed(step: &Step, nodes: impl Into<NodeSet>) -> Step {
     let (mut step, nodes) = (step.clone(), nodes.into());
-    match (&mut step.directive, &mut step.step.fault) {
-        (Some(Directive::Admin { nodes: own, .. }), _) => *own = nodes,
-        (_, Fault::Link(_, links)) => *links = Partition::both(nodes, Pick::Rest),
-        (_, fault) => fault.sets_mut().into_iter().for_each(|own| own.clone_from(&nodes)),
+    if let StepKind::Admin { nodes: own, .. } = &mut step.kind {
+        own.clone_from(&nodes);
+    }
+    match step.fault_mut() {
+        Some(Fault::Link(_, links)) => *links = Partition::both(nodes, Pick::Rest),
+        Some(fault) => fault.sets_mut().into_iter().for_each(|own| own.clone_from(&nodes)),
+        None => {}
     }
     step
 }
@@ -123,9 +129,11 @@ pub(super) fn mix_crashes(steps: &mut [Step], rng: &mut ChaCha8Rng) {
     for step in steps {
         // A crash point and its fallback have the same kind.
         is_armed = step.crash_point().is_some() || is_armed && !step.waits_for_crash_point();
-        match &mut step.step.fault {
-            Fault::Shutdown(kind @ Shutdown::Kill, _) if cuts_power => *kind = Shutdown::PowerLoss,
-            Fault::Restart(_) if step.directive.is_none() && !is_armed => {
+        match step.fault_mut() {
+            Some(Fault::Shutdown(kind @ Shutdown::Kill, _)) if cuts_power => {
+                *kind = Shutdown::PowerLoss;
+            }
+            Some(Fault::Restart(_)) if !is_armed => {
                 cuts_power ^= rng.random_bool(CRASH_CHANGE_SHARE);
             }
             _ => {}
@@ -222,22 +230,21 @@ impl CycleWriter<'_> {
 
     /// Returns the step that waits for a crash point on `nodes`, and the steps that follow the wait.
     fn interruption(&mut self, nodes: Pick) -> Option<(Step, Vec<Step>)> {
-        let when = |then| Directive::When(When::new(nodes.into(), any_disk_call(), then));
+        let when = |then| When::new(nodes.into(), any_disk_call(), then);
         let mut victims = NodeSet::from(Role::Victim);
         match self.drill.method {
-            Method::Holds => return Some((Step::then_directive(when(Then::Continue)), Vec::new())),
+            Method::Holds => return Some((Step::then(when(Then::Continue)), Vec::new())),
             Method::DiskErrors => {
                 let error = if self.rng.random() { CallError::Io } else { CallError::NoSpace };
                 let writes = Event::Writes(round(log_uniform(2..=20, self.rng)));
                 let aftermath =
                     [self.wait_for(writes, TIME_AFTER_ERROR), aimed(self.crash?, nodes)];
-                return Some((Step::then_directive(when(Then::Fail(error))), aftermath.into()));
+                return Some((Step::then(when(Then::Fail(error))), aftermath.into()));
             }
             _ => victims.0.extend(self.crashes_all_nodes.then_some(Pick::from(Role::Others))),
         }
-        let mut step = aimed(self.crash?, victims);
-        step.directive = Some(when(Then::Fault));
-        Some((step, Vec::new()))
+        let crash = aimed(self.crash?, victims).fault()?.clone();
+        Some((Step::then(when(Then::Fault(crash))), Vec::new()))
     }
 
     /// Returns the steps that provoke `activity`, on `node` if any one node can do it.

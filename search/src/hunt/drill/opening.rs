@@ -11,7 +11,6 @@ use crate::hunt::coverage::point_coverage::Anchor;
 use crate::hunt::generate::{Generator, Settings, Timers};
 use crate::hunt::search_space::store_config::StoreConfig;
 use crate::hunt::search_space::{drill_weight, workload_weight};
-use crate::hunt::timeline::step::StepExt;
 use crate::hunt::trial::Trial;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,12 +1,16 @@
 //! Turns a chosen drill into a run: its load, its length and its schedule. Times are in milliseconds.
 
+use std::time::Duration;
+
 use rashomon_harness::internal::judge::fault_kinds::POWER_LOSS;
 use rashomon_harness::internal::system::variation::log_uniform;
 use rashomon_harness::internal::workload::name::WorkloadName;
-use rashomon_nemesis::internal::language::directive::{Directive, Then, When};
 use rashomon_nemesis::internal::language::fault::crash_point::CrashPoint;
 use rashomon_nemesis::internal::language::nodes::Pick;
 use rashomon_nemesis::internal::language::role::Role;
+use rashomon_nemesis::internal::language::schedule::step::Step;
+use rashomon_nemesis::internal::language::schedule::when::Then;
+use rashomon_nemesis::internal::language::schedule::when::When;
 use rashomon_nemesis::internal::language::wait::Event;
 
 use super::activity::Activity;
@@ -16,7 +20,6 @@ use crate::hunt::coverage::point_coverage::Anchor;
 use crate::hunt::generate::{DRILL, Generator, NO_FAULTS, length_for_commands, round, write_rate};
 use crate::hunt::search_space::store_config::StoreConfig;
 use crate::hunt::timeline::step;
-use crate::hunt::timeline::step::{Step, StepExt};
 use crate::hunt::timeline::{Timeline, WARM_UP};
 use crate::hunt::trial::{Setup, Trial};
 
@@ -102,10 +105,11 @@ impl Generator<'_> {
         if stage.target.step(POWER_LOSS).is_some()
             && matches!(drill.method, Method::Crashes | Method::RandomCrashes)
         {
-            mix_crashes(&mut timeline.steps, &mut self.rng);
+            mix_crashes(&mut timeline.schedule.steps, &mut self.rng);
         }
-        timeline.allows_async_io = stage.target.needs_async_io && timeline.has_tracing();
-        let pattern = if timeline.steps.is_empty() { NO_FAULTS } else { DRILL };
+        timeline.schedule.settings.allows_async_io =
+            stage.target.needs_async_io && timeline.has_tracing();
+        let pattern = if timeline.schedule.steps.is_empty() { NO_FAULTS } else { DRILL };
         Some(Trial { setup: stage.setup, pattern: pattern.into(), timeline, drill: Some(drill) })
     }
 
@@ -188,14 +192,14 @@ impl Generator<'_> {
     ) -> Option<Timeline> {
         let point = self.next_points(drill, anchors, 1).pop()?;
         let node = Pick::Node(target.random_node(&mut self.rng));
-        let mut when = When::new(node.into(), point, Then::Fault);
-        when.hold = hold_time(&mut self.rng);
+        let hold = hold_time(&mut self.rng);
         drill.interrupts_at = Some(0);
         let is_embedded = self.hunt.crash_point_coverage().is_created_by_drivers();
-        when.is_first_start = !is_embedded;
         let victim = if is_embedded { Role::Victim.into() } else { node };
-        let mut crash = aimed(target.shutdown()?, victim);
-        (crash.follows, crash.directive) = (is_embedded, Some(Directive::When(when)));
+        let then = Then::Fault(aimed(target.shutdown()?, victim).fault()?.clone());
+        let when =
+            When { hold, is_first_start: !is_embedded, ..When::new(node.into(), point, then) };
+        let crash = if is_embedded { Step::then(when) } else { Step::at(Duration::ZERO, when) };
         if !is_embedded {
             let timeline = Timeline::new(self.seed, vec![crash]).with_length(WARM_UP);
             return target.resumes_first_start.then_some(timeline);

@@ -6,10 +6,10 @@ use rashomon_harness::internal::events::crash_points::{ADMIN, DISK_ERROR};
 use rashomon_harness::internal::events::fault_log::FaultSpan;
 use rashomon_harness::internal::judge::fault_kinds::POWER_LOSS;
 use rashomon_nemesis::FaultPlan;
-use rashomon_nemesis::internal::language::directive::Directive;
-use rashomon_nemesis::internal::language::fault::Fault;
+use rashomon_nemesis::internal::language::schedule::step::Step;
+use rashomon_nemesis::internal::language::schedule::step::StepKind;
 
-use crate::hunt::timeline::step::{Step, StepExt};
+use crate::hunt::timeline::step::StepExt;
 
 /// The steps that took effect or reached their crash point.
 #[derive(Debug, Default)]
@@ -24,15 +24,14 @@ pub(super) struct Effects<'a> {
 
 impl<'a> Effects<'a> {
     pub(super) fn of(steps: &[Step], plan: &FaultPlan, faults: &'a [FaultSpan]) -> Self {
-        let request = |step: &Step| Some(Request::of(&step.step.fault, step.directive.as_ref()));
-        let mut unused: Vec<Option<Request>> = steps.iter().map(request).collect();
+        let mut unused: Vec<Option<StepKind>> = steps.iter().map(request_of).map(Some).collect();
         let mut effects = Effects::default();
         let mut last_action = None;
         // The step that stands in for the latest crash point, and when that point's crash was healed.
         let mut fallback: Option<(usize, u64)> = None;
         // A failed disk call is recorded after its crash point, which stands for the step.
         for fault in faults.iter().filter(|it| it.kind != DISK_ERROR) {
-            let Some(request) = Request::behind(fault, plan) else { continue };
+            let Some(request) = request_behind(fault, plan) else { continue };
             // One step starts an admin action on several nodes at once.
             let action = (fault.kind == ADMIN).then_some((&fault.asked, fault.from_ns / 1_000_000));
             if action.is_some() && std::mem::replace(&mut last_action, action) == action {
@@ -43,24 +42,24 @@ impl<'a> Effects<'a> {
                 unused[index] = None;
             }
             let is_fulfilled = match request {
-                Request::Directive(Directive::When(_)) => fault.stack().is_some(),
+                StepKind::CrashPoint(_) => fault.stack().is_some(),
                 _ => fault.took_effect,
             };
             // A step can be delayed by earlier steps, but never runs early. A step of the sequence has
             // only one try.
             let matches_fault = |index: &usize| {
                 unused[*index].as_ref() == Some(&request)
-                    && fault.from_ns / 1_000_000 + 1 >= steps[*index].at()
-                    && (is_fulfilled || steps[*index].follows)
+                    && fault.from_ns / 1_000_000 + 1 >= steps[*index].start()
+                    && (is_fulfilled || steps[*index].is_in_sequence())
             };
             if let Some(index) = (0..steps.len()).find(matches_fault) {
                 unused[index] = None;
-                if steps[index].follows && is_fulfilled {
+                if steps[index].is_in_sequence() && is_fulfilled {
                     // Nor does a crash point that was not reached, and later cycles may have the same.
                     let over =
                         steps[..index].iter().rposition(Step::waits_for_crash_point).unwrap_or(0);
                     (0..over)
-                        .filter(|earlier| steps[*earlier].follows)
+                        .filter(|earlier| steps[*earlier].is_in_sequence())
                         .for_each(|earlier| unused[earlier] = None);
                     let healed = || {
                         faults
@@ -91,35 +90,25 @@ fn fallback_of(steps: &[Step], index: usize) -> Option<usize> {
     let next = index + steps[index..].iter().position(Step::waits_for_crash_point)? + 1;
     steps
         .get(next)
-        .filter(|step| step.directive.is_none() && step.verb() == steps[index].verb())
+        .filter(|step| !step.is_directive() && step.verb() == steps[index].verb())
         .map(|_| next)
 }
 
-/// What a step asks for, without its times. A timeline that was read from a plan has merged times.
-#[derive(Debug, PartialEq)]
-enum Request {
-    Fault(Fault),
-    Directive(Directive),
+/// Returns what `step` asks for, without its times. A timeline that was read from a plan has merged
+/// times.
+fn request_of(step: &Step) -> StepKind {
+    let mut kind = step.kind.clone();
+    if let StepKind::CrashPoint(when) = &mut kind {
+        when.window = None;
+    }
+    kind
 }
 
-impl Request {
-    fn of(fault: &Fault, directive: Option<&Directive>) -> Self {
-        let Some(mut directive) = directive.cloned() else { return Request::Fault(fault.clone()) };
-        match &mut directive {
-            Directive::When(when) => (when.window, when.lasts) = (None, None),
-            Directive::Inject { lasts, .. } => *lasts = None,
-            _ => {}
-        }
-        Request::Directive(directive)
+/// Returns the request in `plan` that `fault` records.
+fn request_behind(fault: &FaultSpan, plan: &FaultPlan) -> Option<StepKind> {
+    if let Some(requested) = fault.requested_fault() {
+        return Some(requested.into());
     }
-
-    /// Returns the request in `plan` that `fault` records.
-    fn behind(fault: &FaultSpan, plan: &FaultPlan) -> Option<Self> {
-        if let Some(requested) = fault.requested_fault() {
-            return Some(Request::Fault(requested));
-        }
-        let schedule = plan.explicit_schedule().filter(|_| fault.steps_left().is_none())?;
-        let index = fault.step_in(schedule)?;
-        Some(Request::of(&schedule.steps()[index].fault, schedule.directive(index)))
-    }
+    let schedule = plan.explicit_schedule().filter(|_| fault.steps_left().is_none())?;
+    Some(request_of(&schedule.steps()[fault.step_in(schedule)?]))
 }

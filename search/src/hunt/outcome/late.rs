@@ -31,7 +31,7 @@ pub(in crate::hunt) fn late_steps(
     let history =
         recording.and_then(|it| History::from_events(&it.events).ok()).unwrap_or_default();
     let Effects { effective, faults, .. } =
-        Effects::of(&timeline.steps, &results.plan.faults, &coverage.faults);
+        Effects::of(&timeline.schedule.steps, &results.plan.faults, &coverage.faults);
     let steps = Vec::from_iter(effective.into_iter().zip(faults));
     let mut late = BTreeSet::new();
     for cycle in steps.chunk_by(|(one, _), (other, _)| one / length == other / length) {

@@ -23,11 +23,12 @@ use rashomon_harness::judge::Judged;
 use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::System;
+use rashomon_nemesis::internal::language::schedule::step::Step;
 use serde::{Deserialize, Serialize};
 
 use super::coverage::properties::{self, PropertyResult};
 use super::timeline::Timeline;
-use super::timeline::step::{Step, StepExt};
+use super::timeline::step::StepExt;
 use crate::triage::evidence::Evidence;
 use crate::triage::node_logs::Ordinary;
 use crate::triage::record::{Ending, Record};
@@ -149,7 +150,8 @@ impl Outcome {
         let faults = &results.coverage.faults;
         let last = faults.iter().map(|fault| fault.from_ns / 1_000_000).max().unwrap_or(0);
         let steps_left = faults.iter().find_map(FaultSpan::steps_left).unwrap_or(0);
-        let begun = &timeline.steps[..timeline.steps.len().saturating_sub(steps_left)];
+        let begun =
+            &timeline.schedule.steps[..timeline.schedule.steps.len().saturating_sub(steps_left)];
         let Effects { effective, faults, harmless } =
             Effects::of(begun, &results.plan.faults, faults);
         Outcome {
@@ -204,12 +206,13 @@ impl Outcome {
     pub(crate) fn control(&self, timeline: &Timeline) -> Option<Timeline> {
         let blamed =
             Kinds::from_iter(self.evidence.as_ref()?.waivers().flat_map(|it| it.blames.clone()));
-        let replace = |step: &Step| match step.kind().filter(|kind| blamed.contains(kind)) {
+        let replace = |step: &Step| match step.fault_kind().filter(|kind| blamed.contains(kind)) {
             None => Some(step.clone()),
             Some(kind) => (kind == fault_kinds::POWER_LOSS).then(|| step.as_kill()),
         };
         let timeline = self.trimmed(timeline);
-        (!blamed.is_empty()).then(|| timeline.with_steps(timeline.steps.iter().filter_map(replace)))
+        (!blamed.is_empty())
+            .then(|| timeline.with_steps(timeline.schedule.steps.iter().filter_map(replace)))
     }
 
     /// Checks the waivers that blame a fault against the [control](Self::control) run. A waiver is
@@ -250,18 +253,20 @@ impl Outcome {
     /// run, and crash point steps that never fired.
     pub(crate) fn trimmed(&self, timeline: &Timeline) -> Timeline {
         // The cycles of a drill keep their shape.
-        let may_miss =
-            |step: &Step| step.follows && timeline.cycle.is_none() || timeline.spacing.is_some();
+        let may_miss = |step: &Step| {
+            step.is_in_sequence() && timeline.cycle.is_none()
+                || timeline.schedule.settings.spacing.is_some()
+        };
         let matters = |(index, step): &(usize, &Step)| match step.crash_point() {
             Some(_) if may_miss(step) => self.effective.contains(index),
-            _ => self.stopped_after.is_none_or(|last| step.at() <= last + 1),
+            _ => self.stopped_after.is_none_or(|last| step.start() <= last + 1),
         };
-        let begun = &timeline.steps[..timeline.steps_before_last(self.steps_left)];
+        let begun = &timeline.schedule.steps[..timeline.steps_before_last(self.steps_left)];
         let steps =
             Vec::from_iter(begun.iter().enumerate().filter(matters).map(|(_, it)| it.clone()));
         // A step's random choices depend on its index, so keep the steps as they are if possible.
         match steps.len() == begun.len() {
-            true => Timeline { steps, ..timeline.clone() },
+            true => timeline.clone().edited(|schedule| schedule.steps = steps),
             false => timeline.with_steps(steps),
         }
     }
@@ -269,14 +274,14 @@ impl Outcome {
     /// Returns the cycles of a drill that has no verdict, as far as any of their steps took effect.
     pub(super) fn cycles_that_ran(&self, timeline: &Timeline) -> Timeline {
         let end = self.effective.iter().max().map_or(0, |last| last + 1);
-        let count = timeline.steps_before_last(timeline.steps.len().saturating_sub(end));
-        Timeline { steps: timeline.steps[..count].to_vec(), ..timeline.clone() }
+        let count = timeline.steps_before_last(timeline.schedule.steps.len().saturating_sub(end));
+        timeline.clone().edited(|schedule| schedule.steps.truncate(count))
     }
 
     /// Removes from `timeline` the steps of its sequence that the run had no time for.
     pub(super) fn drop_steps_left(&mut self, timeline: &mut Timeline) {
         let left = std::mem::take(&mut self.steps_left);
-        timeline.steps.truncate(timeline.steps_before_last(left));
+        timeline.schedule.steps.truncate(timeline.steps_before_last(left));
     }
 
     /// Returns the steps of `timeline` that took effect.
@@ -284,13 +289,13 @@ impl Outcome {
         &'a self,
         timeline: &'a Timeline,
     ) -> impl Iterator<Item = &'a Step> {
-        self.effective.iter().filter_map(|index| timeline.steps.get(*index))
+        self.effective.iter().filter_map(|index| timeline.schedule.steps.get(*index))
     }
 
     /// Like [`effective_steps`](Self::effective_steps), but a power loss that discarded nothing is a kill.
     pub(super) fn tested_steps<'a>(&'a self, timeline: &'a Timeline) -> impl Iterator<Item = Step> {
         self.effective.iter().filter_map(|index| {
-            let step = timeline.steps.get(*index)?;
+            let step = timeline.schedule.steps.get(*index)?;
             Some(if self.harmless.contains(index) { step.as_kill() } else { step.clone() })
         })
     }

@@ -69,12 +69,12 @@ fn each_fault_is_attributed_to_its_own_step() {
         at 5s inject fill on n1 for 50ms; at 6s when n1 enters f hold 5ms then kill n1 for 1s
         at 6s when n1 enters g then kill n1";
     let schedule: Schedule = text.parse().unwrap();
-    let (steps, plan) = (schedule.typed_lines(), FaultPlan::Given(schedule.clone()));
+    let (steps, plan) = (schedule.draft().steps, FaultPlan::Given(schedule.clone()));
     assert_eq!(steps.len(), 7);
     let kinds = ["power-loss", "kill", "kill", "admin", "custom", "crash-point", "crash-point"];
     let span = |(index, kind): (usize, &str)| {
-        let (step, text) = (&schedule.steps()[index], schedule.step_text(index).unwrap());
-        let asked = if schedule.directive(index).is_some() { text } else { step.fault.to_string() };
+        let step = &schedule.steps()[index];
+        let asked = if step.is_directive() { step.to_string() } else { step.kind.to_string() };
         serde_json::from_value(serde_json::json!({
             "id": index, "kind": kind, "asked": asked, "done": "", "sentence": "",
             "from_ns": step.at.as_nanos() as u64, "took_effect": true, "observed": "", "observation": { "stack": ["f"] },
@@ -96,8 +96,8 @@ fn equal_cycles_get_their_own_faults_whichever_crash_points_were_reached() {
         then wait for crash-point within 1s; then kill n1; then restart; then repeat 4 times"
         .parse()
         .unwrap();
-    let (steps, plan) = (schedule.typed_lines(), FaultPlan::Given(schedule.clone()));
-    let point = schedule.step_text(0).unwrap();
+    let (steps, plan) = (schedule.draft().steps, FaultPlan::Given(schedule.clone()));
+    let point = schedule.steps()[0].to_string();
     for reached in 0..16 {
         let (mut faults, mut expected) = (Vec::<FaultSpan>::new(), Vec::new());
         for cycle in 0..4 {

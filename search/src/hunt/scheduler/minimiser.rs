@@ -11,6 +11,7 @@ use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::System;
 use rashomon_nemesis::Node;
+use rashomon_nemesis::internal::language::schedule::step::Step;
 
 use super::clock::Clock;
 use super::executor::{EarlyEnd, Executor};
@@ -309,13 +310,19 @@ pub fn shrink(
     budget: Duration,
 ) -> Reproduction {
     let (cell, mut trial) = (record::Cell::of(plan), Trial::of(plan));
-    if trial.timeline.names.is_empty() {
-        trial.timeline.names = system.properties().node_names;
+    if trial.timeline.schedule.names.is_empty() {
+        trial.timeline.schedule.names = system.properties().node_names;
     }
     let spared = system.properties().spared_nodes;
     if !spared.is_empty() && plan.faults.explicit_schedule().is_none() {
         let exposed = Node::first(plan.nodes).filter(|node| !spared.contains(node)).collect();
-        trial.timeline.steps.iter_mut().for_each(|it| it.step.fault.renumber(&exposed));
+        trial
+            .timeline
+            .schedule
+            .steps
+            .iter_mut()
+            .filter_map(Step::fault_mut)
+            .for_each(|fault| fault.renumber(&exposed));
     }
     if plan.faults.has_default_timing() {
         trial.timeline.follow(&results.coverage);

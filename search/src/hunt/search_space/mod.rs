@@ -250,7 +250,7 @@ impl Space {
                     Some(action) => choices.admin_actions.insert(action.to_owned()),
                     None => choices.faults.insert(step.verb().to_owned()),
                 };
-                absent.remove(step.kind().unwrap_or_default().as_str());
+                absent.remove(step.fault_kind().unwrap_or_default().as_str());
             }
             // A small cluster lacks more faults, for a reason that the others do not have.
             if largest.as_ref().is_none_or(|largest| target.nodes > largest.nodes) {

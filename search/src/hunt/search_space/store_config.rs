@@ -12,17 +12,21 @@ use rashomon_harness::internal::workload::LOCKS;
 use rashomon_harness::internal::workload::name::WorkloadName;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::system::{Profile, System, Unsuitable};
-use rashomon_nemesis::internal::language::directive::{Directive, Then, When};
+use rashomon_nemesis::Jump;
 use rashomon_nemesis::internal::language::fault::crash_point::CallError;
 use rashomon_nemesis::internal::language::fault::{Fault, Partition};
 use rashomon_nemesis::internal::language::nodes::{NodeSet, Pick};
+use rashomon_nemesis::internal::language::schedule::step::Step;
+use rashomon_nemesis::internal::language::schedule::step::StepKind;
+use rashomon_nemesis::internal::language::schedule::when::Then;
+use rashomon_nemesis::internal::language::schedule::when::When;
 use rashomon_nemesis::{
     FaultKind, FaultKinds, FileFault, LinkFault, Node, NodeFault, Percent, Rate, Shutdown,
 };
 
 use super::omission::{Omission, SCHEDULE_IT};
 use crate::hunt::coverage::point_coverage::any_disk_call;
-use crate::hunt::timeline::step::{Step, StepExt, millis};
+use crate::hunt::timeline::step::{StepExt, millis};
 
 /// The admin action that makes a node use the upgraded binary at its next start.
 pub(in crate::hunt) const UPGRADE: &str = "upgrade";
@@ -73,7 +77,7 @@ pub(in crate::hunt) struct StoreConfig {
 pub(in crate::hunt) enum Restriction {
     /// Only these kinds of fault, as `--nemesis` names them.
     Only(FaultKinds),
-    /// No step of this [kind](StepExt::kind).
+    /// No step of this [kind](StepExt::fault_kind).
     Without(String),
     /// No simulated power loss, because the nodes need asynchronous I/O.
     AsyncIo,
@@ -98,7 +102,7 @@ fn all_faults() -> impl Iterator<Item = Fault> {
     let of_nodes = [
         NodeFault::Pause,
         NodeFault::SlowCpu(share),
-        NodeFault::ClockJump(time),
+        NodeFault::ClockJump(Jump::ahead(time)),
         NodeFault::ClockDrift(share),
         NodeFault::ClockStrobe(time),
         NodeFault::Stall(time),
@@ -123,7 +127,7 @@ fn fault_steps(capabilities: &Capabilities) -> Vec<Step> {
 fn omitted_faults(capabilities: &Capabilities) -> BTreeMap<String, Omission> {
     let omitted = |fault: Fault| {
         let omission = Omission::of(&fault, capabilities)?;
-        Some((Step::then(fault).kind()?, omission))
+        Some((Step::then(fault).fault_kind()?, omission))
     };
     all_faults().filter_map(omitted).collect()
 }
@@ -138,18 +142,19 @@ impl StoreConfig {
         if capabilities.can_trace() && !system.properties().detects_corruption {
             let omission =
                 Omission::new("the store does not claim to detect damaged files", SCHEDULE_IT);
-            let is_damage = |step: &Step| matches!(step.step.fault, Fault::File(..));
+            let is_damage = |step: &Step| matches!(step.fault(), Some(Fault::File(..)));
             steps.retain(|step| !is_damage(step));
             let kinds =
-                all_faults().map(Step::then).filter(is_damage).filter_map(|step| step.kind());
+                all_faults().map(Step::then).filter(is_damage).filter_map(|step| step.fault_kind());
             omitted.extend(kinds.map(|kind| (kind, omission.clone())));
         }
         let when = When::new(anyone(), any_disk_call(), Then::Fail(CallError::Io));
-        let disk_error = Step::then_directive(Directive::When(when));
+        let disk_error = Step::then(when);
         if can_trace {
             steps.push(disk_error);
         } else {
-            omitted.extend(disk_error.kind().map(|kind| (kind, Omission::of_untraced_nodes())));
+            omitted
+                .extend(disk_error.fault_kind().map(|kind| (kind, Omission::of_untraced_nodes())));
         }
         let mut actions = system.properties().admin_actions;
         actions.retain(|it| {
@@ -162,13 +167,13 @@ impl StoreConfig {
         // Disruptive actions concern replication, except that any node can be upgraded.
         actions.retain(|it| nodes > 1 || it == UPGRADE || !is_disruptive(it));
         let admin =
-            actions.iter().map(|it| Directive::Admin { action: it.clone(), nodes: anyone() });
+            actions.iter().map(|it| StepKind::Admin { action: it.clone(), nodes: anyone() });
         let custom = system
             .properties()
             .custom_faults
             .into_iter()
-            .map(|it| Directive::inject(it, anyone(), None));
-        steps.extend(admin.chain(custom).map(Step::then_directive));
+            .map(|fault| StepKind::Custom { fault, nodes: anyone() });
+        steps.extend(admin.chain(custom).map(Step::then));
         // A single node only has to restart.
         let longest_election = if nodes == 1 { 3_000 } else { u64::MAX };
         Ok(StoreConfig {
@@ -287,7 +292,9 @@ impl StoreConfig {
     pub(in crate::hunt) fn restrict(&mut self, restriction: &Restriction) {
         match restriction {
             Restriction::Only(kinds) => self.keep_fault_kinds(kinds),
-            Restriction::Without(kind) => self.steps.retain(|it| it.kind().as_ref() != Some(kind)),
+            Restriction::Without(kind) => {
+                self.steps.retain(|it| it.fault_kind().as_ref() != Some(kind));
+            }
             Restriction::AsyncIo => {
                 self.needs_async_io = true;
                 self.forbid_simulated_power_loss();
@@ -349,7 +356,8 @@ impl StoreConfig {
 
     /// Removes the steps that `is_omitted` selects, and records the reason.
     fn omit(&mut self, omission: &Omission, is_omitted: &dyn Fn(&Step) -> bool) {
-        let kinds = self.steps.iter().filter(|step| is_omitted(step)).filter_map(StepExt::kind);
+        let kinds =
+            self.steps.iter().filter(|step| is_omitted(step)).filter_map(StepExt::fault_kind);
         self.omitted.extend(kinds.map(|kind| (kind, omission.clone())));
         self.steps.retain(|step| !is_omitted(step));
     }
@@ -380,7 +388,7 @@ impl StoreConfig {
         if !has(FaultKind::Kill) && !has(FaultKind::Restart) {
             let omission =
                 Omission::new("files are damaged only after a kill", "add `kill` to --nemesis");
-            self.omit(&omission, &|step| matches!(step.step.fault, Fault::File(..)));
+            self.omit(&omission, &|step| matches!(step.fault(), Some(Fault::File(..))));
         }
         self.can_trace &= has(FaultKind::Kill) || has(FaultKind::Disk) || has(FaultKind::Restart);
     }
@@ -393,8 +401,8 @@ impl StoreConfig {
 }
 
 fn fault_kind(step: &Step) -> Option<FaultKind> {
-    let is_disk = matches!(step.step.fault, Fault::File(..)) || step.crash_point().is_some();
-    is_disk.then_some(FaultKind::Disk).or(FaultKind::of(&step.step.fault))
+    let is_disk = matches!(step.fault(), Some(Fault::File(..))) || step.crash_point().is_some();
+    is_disk.then_some(FaultKind::Disk).or(step.fault().and_then(FaultKind::of))
 }
 
 #[cfg(test)]
@@ -407,7 +415,7 @@ mod tests {
     #[test]
     fn every_fault_and_every_value_of_nemesis_is_in_the_table_of_kinds() {
         for step in all_faults().map(Step::then) {
-            assert!(fault_kinds::all().contains(&*step.kind().unwrap()), "{step}");
+            assert!(fault_kinds::all().contains(&*step.fault_kind().unwrap()), "{step}");
         }
         for kind in FaultKind::ALL {
             assert!(all_faults().any(|fault| FaultKind::of(&fault) == Some(kind)), "{kind:?}");

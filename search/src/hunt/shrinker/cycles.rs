@@ -6,7 +6,8 @@ use crate::hunt::drill::CYCLES_MAX;
 use crate::hunt::outcome::Outcome;
 use crate::hunt::timeline::Timeline;
 use crate::hunt::timeline::step;
-use crate::hunt::timeline::step::{Step, StepExt};
+use crate::hunt::timeline::step::StepExt;
+use rashomon_nemesis::internal::language::schedule::step::Step;
 
 /// Number of cycles before the violation that are tried alone, and then together.
 const LAST_CYCLES: usize = 2;
@@ -18,7 +19,7 @@ pub(super) fn suspects(timeline: &Timeline, outcome: &Outcome) -> Vec<Vec<Step>>
     let Some(length) = timeline.cycle else { return Vec::new() };
     let mut cycles: Vec<Vec<Step>> = Vec::new();
     for index in outcome.effective_before_violation() {
-        let cycle = timeline.steps.chunks(length).nth(index / length);
+        let cycle = timeline.schedule.steps.chunks(length).nth(index / length);
         if let Some(cycle) = cycle {
             cycles.retain(|earlier| earlier != cycle);
             cycles.push(cycle.to_vec());
@@ -30,8 +31,8 @@ pub(super) fn suspects(timeline: &Timeline, outcome: &Outcome) -> Vec<Vec<Step>>
 /// Returns the time that one step of the sequence took on average, in milliseconds.
 pub(super) fn step_time(timeline: &Timeline, outcome: &Outcome) -> f64 {
     let last = outcome.effective.last().zip(outcome.effective_at.last());
-    let (steps, time) =
-        last.map_or((timeline.steps.len(), timeline.length), |(index, at)| (index + 1, *at));
+    let (steps, time) = last
+        .map_or((timeline.schedule.steps.len(), timeline.length), |(index, at)| (index + 1, *at));
     time.max(1) as f64 / steps.max(1) as f64
 }
 
@@ -53,12 +54,14 @@ impl ScheduleShrinker<'_> {
     /// Returns a schedule of `length` that repeats `cycle` throughout.
     pub(super) fn repeating(&self, cycle: &[Step], length: u64) -> Timeline {
         let once = self.best.with_steps(cycle.iter().cloned()).with_length(length);
-        let time = self.step_time * once.steps.len() as f64;
-        let most =
-            CYCLES_MAX as usize * self.best.cycle.unwrap_or(0).max(10) / once.steps.len().max(1);
+        let time = self.step_time * once.schedule.steps.len() as f64;
+        let most = CYCLES_MAX as usize * self.best.cycle.unwrap_or(0).max(10)
+            / once.schedule.steps.len().max(1);
         // The user may have chosen more repeats.
-        let repeats =
-            self.best.repeated_cycle().map_or(0, |cycle| self.best.steps.len() / cycle.len());
+        let repeats = self
+            .best
+            .repeated_cycle()
+            .map_or(0, |cycle| self.best.schedule.steps.len() / cycle.len());
         let kept = repeats as u64 * length / self.best.length.max(1);
         once.repeated(((length as f64 / time).ceil() as usize).min(most).max(kept as usize).max(2))
     }

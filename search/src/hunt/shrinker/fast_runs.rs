@@ -4,12 +4,13 @@
 //! miss the violation. A short excerpt is therefore repeated throughout its run, and the search goes
 //! in rounds, which try more and more seeds.
 
+use rashomon_nemesis::internal::language::schedule::step::Step;
 use rashomon_nemesis::internal::language::wait::Event;
 
 use super::{CANDIDATES_MAX, ScheduleShrinker, moves};
+use crate::hunt::timeline::COOL_DOWN;
 use crate::hunt::timeline::step;
-use crate::hunt::timeline::step::{Step, StepExt};
-use crate::hunt::timeline::{COOL_DOWN, Timeline};
+use crate::hunt::timeline::step::StepExt;
 
 /// The shortest length to which a run is cut, in milliseconds. A repeated cycle needs some time to be
 /// lucky.
@@ -100,7 +101,7 @@ impl ScheduleShrinker<'_> {
     }
 
     pub(super) fn is_sequence(&self) -> bool {
-        self.best.cycle.is_none() && self.steps.iter().all(|step| step.follows)
+        self.best.cycle.is_none() && self.steps.iter().all(|step| step.is_in_sequence())
     }
 
     fn is_long_sequence(&self) -> bool {
@@ -111,7 +112,7 @@ impl ScheduleShrinker<'_> {
     /// the run is the same as far as they go.
     fn try_prefix(&mut self, count: usize, length: u64) -> Option<bool> {
         let steps = self.steps[..count].to_vec();
-        let prefix = Timeline { steps: steps.clone(), ..self.best.clone() };
+        let prefix = self.best.clone().edited(|schedule| schedule.steps.clone_from(&steps));
         self.try_schedule(prefix.with_length(length), steps)
     }
 
@@ -173,7 +174,7 @@ fn excerpts(steps: &[Step], limit: usize) -> Vec<Vec<Step>> {
     let at_distance = |distance: usize| {
         let mut cycles = Vec::new();
         let fault = &moves[moves.len() - 1 - distance][0];
-        if let Some(heal) = fault.step.fault.healing_step().filter(|_| fault.kind().is_some()) {
+        if let Some(heal) = fault.healing_step().filter(|_| fault.fault_kind().is_some()) {
             let pause = step::random_wait(PAUSE);
             cycles.push(vec![fault.clone(), serving.clone(), Step::then(heal), pause]);
         }

@@ -12,12 +12,14 @@ mod timed;
 
 use rashomon_harness::internal::judge::fault_kinds::{Kinds, POWER_LOSS};
 use rashomon_nemesis::internal::language::fault::crash_point::CrashPoint;
+use rashomon_nemesis::internal::language::schedule::step::Step;
+use rashomon_nemesis::internal::language::schedule::step::Timing;
 use rashomon_nemesis::internal::language::wait::Event;
 
 use super::coverage::point_coverage::any_disk_call;
 use super::minimise::{Attempts, Phase, Simplification};
 use super::outcome::Outcome;
-use super::timeline::step::{self, Step, StepExt};
+use super::timeline::step::{self, StepExt};
 use super::timeline::{COOL_DOWN, Timeline, WARM_UP};
 
 /// Maximum number of candidates for each way of removing steps.
@@ -71,30 +73,32 @@ impl<'a> ScheduleShrinker<'a> {
         outcome: &Outcome,
         attempts: &'a mut dyn Attempts,
     ) -> Self {
-        let best = Timeline { lists_points: false, ..outcome.trimmed(original) };
+        let best = outcome
+            .trimmed(original)
+            .edited(|schedule| schedule.settings.lists_crash_points = false);
         let timed = |(index, step): (usize, &Step)| {
-            (step.clone(), outcome.effective_at.get(index).copied().unwrap_or(step.at()))
+            (step.clone(), outcome.effective_at.get(index).copied().unwrap_or(step.start()))
         };
         let mut fired = Vec::from_iter(outcome.effective_steps(original).enumerate().map(timed));
-        fired.retain(|(step, _)| !step.is_background() && !step.follows);
-        let mut steps = best.steps.clone();
-        if best.spacing.is_some() {
+        fired.retain(|(step, _)| !step.is_background() && !step.is_in_sequence());
+        let mut steps = best.schedule.steps.clone();
+        if best.schedule.settings.spacing.is_some() {
             steps.retain(|step| step.crash_point().is_none());
             let points = fired.extract_if(.., |(step, _)| step.crash_point().is_some());
             steps.extend(in_sequence(points.map(|(step, _)| step), best.length));
         }
         let early = outcome.effective_before_violation().count();
         let first_late =
-            outcome.effective.get(early).filter(|_| steps.len() == original.steps.len());
+            outcome.effective.get(early).filter(|_| steps.len() == original.schedule.steps.len());
         ScheduleShrinker {
             new_seeds: 0,
-            last_seed: original.seed.wrapping_add(attempts.seed_offset()),
+            last_seed: original.schedule.seed.wrapping_add(attempts.seed_offset()),
             attempts,
             suspects: cycles::suspects(original, outcome),
             step_time: cycles::step_time(original, outcome),
             late_steps: first_late.map_or(0, |index| steps.len().saturating_sub(*index)),
             violation_time: outcome.violation_time(),
-            has_needed_kinds: best.steps.is_empty(),
+            has_needed_kinds: best.schedule.steps.is_empty(),
             best,
             point: None,
             steps,
@@ -164,13 +168,16 @@ impl<'a> ScheduleShrinker<'a> {
             step.without_crash_point(),
         ) {
             (Some((_, at)), Some(plain)) => Some(plain.with_start_time(*at)),
-            (None, Some(_)) if !step.follows => None,
+            (None, Some(_)) if !step.is_in_sequence() => None,
             (_, plain) => Some(plain.unwrap_or_else(|| step.clone())),
         };
         if self.steps.iter().any(|step| step.without_crash_point().is_some()) {
             let steps =
                 without_waits_for_crash_points(self.steps.iter().filter_map(replace).collect());
-            let candidate = Timeline { spacing: None, ..self.best.with_steps(steps.clone()) };
+            let candidate = self
+                .best
+                .with_steps(steps.clone())
+                .edited(|schedule| schedule.settings.spacing = None);
             if self.try_schedule(candidate, steps)? {
                 for (step, at) in &mut self.fired {
                     *step = step
@@ -186,10 +193,11 @@ impl<'a> ScheduleShrinker<'a> {
     /// walk often needs luck with its timing.
     fn try_last_moves(&mut self) -> Option<()> {
         if let Some((last, _)) =
-            self.fired.last().filter(|_| !self.steps.iter().any(|it| it.follows))
+            self.fired.last().filter(|_| !self.steps.iter().any(|it| it.is_in_sequence()))
         {
             // Keep the faults that were still active at the last step.
-            let overlaps = |it: &&Step| it.at() <= last.at() && it.end() > last.at() || *it == last;
+            let overlaps =
+                |it: &&Step| it.start() <= last.start() && it.end() > last.start() || *it == last;
             let steps = self.steps.iter().filter(|it| overlaps(it) || it.is_background());
             self.try_candidate(steps.cloned().collect())?;
             return Some(());
@@ -197,7 +205,7 @@ impl<'a> ScheduleShrinker<'a> {
         let early = self.early_steps().to_vec();
         for count in LAST_MOVES {
             let (mut kept, sequence): (Vec<_>, Vec<_>) =
-                moves(&early).into_iter().partition(|it| !it[0].follows);
+                moves(&early).into_iter().partition(|it| !it[0].is_in_sequence());
             // The first move waits for the cluster to serve.
             if let Some((first, rest)) =
                 sequence.split_first().filter(|(_, rest)| rest.len() > count)
@@ -206,7 +214,7 @@ impl<'a> ScheduleShrinker<'a> {
                 let mut steps = kept.concat();
                 // Members that are added again and again would make another cluster.
                 let can_repeat =
-                    steps.iter().all(|step| step.follows && !step.step.fault.is_reconfiguration());
+                    steps.iter().all(|step| step.is_in_sequence() && !step.is_reconfiguration());
                 steps.extend(step::heals_of(&steps).into_iter().filter(|_| can_repeat));
                 let is_enough =
                     if can_repeat { self.try_cycle(steps) } else { self.try_candidate(steps) };
@@ -223,11 +231,11 @@ impl<'a> ScheduleShrinker<'a> {
     fn try_removing_kinds(&mut self) -> Option<()> {
         let mut kinds = Vec::from_iter(self.best.fault_kinds());
         kinds.sort_by_cached_key(|kind| {
-            self.steps.iter().filter(|it| it.kind().as_ref() == Some(kind)).count()
+            self.steps.iter().filter(|it| it.fault_kind().as_ref() == Some(kind)).count()
         });
         for kind in kinds {
             self.candidates_left = CANDIDATES_MAX;
-            let is_kind = |step: &Step| step.kind().as_ref() == Some(&kind);
+            let is_kind = |step: &Step| step.fault_kind().as_ref() == Some(&kind);
             let mut try_with = |change: &dyn Fn(&Step) -> Option<Step>| {
                 let apply =
                     |step: &Step| if is_kind(step) { change(step) } else { Some(step.clone()) };
@@ -270,9 +278,12 @@ impl<'a> ScheduleShrinker<'a> {
 
     /// Finds out whether a power loss must discard what the first start wrote.
     fn check_first_start_tracking(&mut self) -> Option<()> {
-        let synced = Timeline { tracks_first_start: false, ..self.best.clone() };
+        let synced =
+            self.best.clone().edited(|schedule| schedule.settings.tracks_first_start = false);
         for _ in 0..CONFIRMATIONS {
-            if self.best.tracks_first_start && self.attempts.attempt(&synced, Phase::Search)? {
+            if self.best.schedule.settings.tracks_first_start
+                && self.attempts.attempt(&synced, Phase::Search)?
+            {
                 self.best = synced.clone();
             }
         }
@@ -282,14 +293,15 @@ impl<'a> ScheduleShrinker<'a> {
     fn try_half_the_length(&mut self) -> Option<bool> {
         let length = self.best.length / 2;
         let fits = |step: &&Step| {
-            step.follows
-                || if step.is_background() { step.at() } else { step.end() } + COOL_DOWN <= length
+            step.is_in_sequence()
+                || if step.is_background() { step.start() } else { step.end() } + COOL_DOWN
+                    <= length
         };
         let shorter = match self.best.repeated_cycle() {
             Some(cycle) => self.repeating(cycle, length),
             None => self
                 .best
-                .with_steps(self.best.steps.iter().filter(fits).cloned())
+                .with_steps(self.best.schedule.steps.iter().filter(fits).cloned())
                 .with_length(length),
         };
         if length < LENGTH_MIN || shorter.fault_kinds() != self.best.fault_kinds() {
@@ -333,7 +345,7 @@ impl<'a> ScheduleShrinker<'a> {
     /// Runs a schedule that is built from `steps`. See [`try_schedule`](Self::try_schedule).
     fn try_candidate(&mut self, steps: Vec<Step>) -> Option<bool> {
         // A run without faults has been tried first.
-        if steps.iter().all(|step| step.kind().is_none()) {
+        if steps.iter().all(|step| step.fault_kind().is_none()) {
             return Some(false);
         }
         self.try_schedule(self.candidate(&steps), steps)
@@ -343,11 +355,15 @@ impl<'a> ScheduleShrinker<'a> {
     fn candidate(&self, steps: &[Step]) -> Timeline {
         if self.best.repeated_cycle().is_some() {
             return self.repeating(steps, self.best.length);
-        } else if !steps.iter().any(|step| step.follows) {
+        } else if !steps.iter().any(|step| step.is_in_sequence()) {
             return timed::compact(&self.best, steps);
         }
-        let candidate = Timeline { spacing: None, ..self.best.with_steps(steps.to_vec()) };
-        let enough = Timeline::new(candidate.seed, candidate.steps.clone()).length;
+        let candidate = self
+            .best
+            .with_steps(steps.to_vec())
+            .edited(|schedule| schedule.settings.spacing = None);
+        let enough =
+            Timeline::new(candidate.schedule.seed, candidate.schedule.steps.clone()).length;
         candidate.with_length(self.best.length.min(enough.next_multiple_of(100)))
     }
 
@@ -357,7 +373,7 @@ impl<'a> ScheduleShrinker<'a> {
         if candidate != self.best {
             // Crash points that are spaced need waits to become a sequence.
             let is_longer = candidate.written_steps() > self.best.written_steps()
-                && self.best.spacing.is_none();
+                && self.best.schedule.settings.spacing.is_none();
             if is_longer || self.tried.contains(&candidate) || self.candidates_left == 0 {
                 return Some(false);
             }
@@ -369,7 +385,7 @@ impl<'a> ScheduleShrinker<'a> {
         }
         self.steps = match candidate.repeated_cycle() {
             Some(cycle) => cycle.to_vec(),
-            None if candidate.has_sequence() => candidate.steps.clone(),
+            None if candidate.has_sequence() => candidate.schedule.steps.clone(),
             None => steps,
         };
         self.best = candidate;
@@ -383,7 +399,7 @@ impl<'a> ScheduleShrinker<'a> {
         }
         for _ in 0..self.new_seeds {
             self.last_seed = self.last_seed.wrapping_add(1) % SEEDS_END;
-            candidate.seed = self.last_seed;
+            candidate.schedule.seed = self.last_seed;
             if self.attempts.attempt(candidate, Phase::Search)? {
                 return Some(true);
             }
@@ -395,7 +411,7 @@ impl<'a> ScheduleShrinker<'a> {
 /// Splits `steps` before each one that is not a wait.
 fn moves(steps: &[Step]) -> Vec<Vec<Step>> {
     steps
-        .chunk_by(|step, next| step.follows && next.wait().is_some())
+        .chunk_by(|step, next| step.is_in_sequence() && next.wait().is_some())
         .map(<[Step]>::to_vec)
         .collect()
 }
@@ -413,7 +429,7 @@ fn without_waits_for_crash_points(mut steps: Vec<Step>) -> Vec<Step> {
 fn in_sequence(steps: impl Iterator<Item = Step>, length: u64) -> Vec<Step> {
     let mut sequence = vec![step::wait(None, WARM_UP)];
     for mut step in steps.map(|step| step.with_start_time(0)) {
-        (step.follows, step.repeats) = (true, None);
+        step.timing = Timing::Sequence;
         step.crash_point_mut().into_iter().for_each(|when| when.window = None);
         let waits = [Event::CrashPoint, Event::Writes(1)].map(|it| step::wait(Some(it), length));
         sequence.extend([step].into_iter().chain(waits));

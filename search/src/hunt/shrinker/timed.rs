@@ -2,8 +2,10 @@
 //! milliseconds.
 
 use rashomon_checker::internal::common::sort;
+use rashomon_nemesis::internal::language::schedule::step::Step;
+use rashomon_nemesis::internal::language::schedule::step::Timing;
 
-use crate::hunt::timeline::step::{Step, StepExt};
+use crate::hunt::timeline::step::StepExt;
 use crate::hunt::timeline::{COOL_DOWN, FAULT_FREE_LENGTH, Timeline, WARM_UP};
 
 /// Maximum pause between the steps.
@@ -17,7 +19,7 @@ const REPEATS_MAX: u64 = 4;
 pub(super) fn compact(original: &Timeline, steps: &[Step]) -> Timeline {
     let (background, mut sorted): (Vec<Step>, Vec<Step>) =
         steps.iter().cloned().partition(Step::is_background);
-    sort::by(&mut sorted, Step::at);
+    sort::by(&mut sorted, Step::start);
     let mut steps = Vec::new();
     // `end` is when the steps so far end in the original schedule, and `cut` is the total idle time
     // removed so far.
@@ -25,21 +27,23 @@ pub(super) fn compact(original: &Timeline, steps: &[Step]) -> Timeline {
     for (index, step) in sorted.iter().enumerate() {
         // A step such as `heal` ends an earlier fault. Keep the pause before it, to preserve the
         // fault's duration.
-        if step.kind().is_some() || index == 0 {
-            cut += step.at().saturating_sub(end + if index == 0 { WARM_UP } else { MAX_GAP });
+        if step.fault_kind().is_some() || index == 0 {
+            cut += step.start().saturating_sub(end + if index == 0 { WARM_UP } else { MAX_GAP });
         }
         end = end.max(step.end());
-        steps.push(step.with_start_time(step.at() - cut));
+        steps.push(step.with_start_time(step.start() - cut));
     }
     let mut end = end - cut;
-    let ends_itself = |step: &Step| step.duration().is_some() || step.crash_point().is_some();
+    let ends_itself = |step: &Step| step.lasts.is_some() || step.crash_point().is_some();
     if (1..=2).contains(&steps.len())
-        && steps.iter().all(|it| it.repeats.is_none() && ends_itself(it))
+        && steps.iter().all(|it| !matches!(it.timing, Timing::Every { .. }) && ends_itself(it))
     {
-        let (cycle, period) = (steps.clone(), end - steps[0].at() + MAX_GAP);
-        let room = original.steps.len().saturating_sub(background.len()) / cycle.len();
+        let (cycle, period) = (steps.clone(), end - steps[0].start() + MAX_GAP);
+        let room = original.schedule.steps.len().saturating_sub(background.len()) / cycle.len();
         for round in 1..(REPEAT_SPAN / period).min(REPEATS_MAX).min(room as u64) {
-            steps.extend(cycle.iter().map(|step| step.with_start_time(step.at() + round * period)));
+            steps.extend(
+                cycle.iter().map(|step| step.with_start_time(step.start() + round * period)),
+            );
             end += period;
         }
     }
@@ -49,9 +53,9 @@ pub(super) fn compact(original: &Timeline, steps: &[Step]) -> Timeline {
         Some(last) if last.crash_point().is_some_and(|it| it.window.is_none()) => {
             original.length.max(end + COOL_DOWN)
         }
-        Some(last) if last.kind().is_some() && !ends_itself(last) => end + FAULT_FREE_LENGTH,
+        Some(last) if last.fault_kind().is_some() && !ends_itself(last) => end + FAULT_FREE_LENGTH,
         Some(_) => end + COOL_DOWN,
     };
     steps.extend(background);
-    Timeline::new(original.seed, steps).with_settings_of(original).with_length(length)
+    Timeline::new(original.schedule.seed, steps).with_settings_of(original).with_length(length)
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use rashomon_nemesis::Schedule;
 use rashomon_nemesis::internal::language::fault::crash_point::CrashPoint;
+use rashomon_nemesis::internal::language::schedule::step::Step;
 
 use super::*;
 use crate::hunt::coverage::point_coverage::any_disk_call;
@@ -92,10 +93,10 @@ fn a_cycle_heals_its_faults_and_is_short() {
     let mut sizes = BTreeMap::<bool, BTreeSet<u16>>::new();
     for (trial, drill) in drills(&HUNT.1) {
         let Some(length) = trial.timeline.cycle else { continue };
-        let cycle = &trial.timeline.steps[..length];
+        let cycle = &trial.timeline.schedule.steps[..length];
         let last_fault = cycle.iter().rposition(|step| step.waits_for_crash_point()).unwrap_or(0);
         for (index, step) in cycle.iter().enumerate() {
-            let heal = step.step.fault.healing_step().map(Step::then);
+            let heal = step.healing_step().map(Step::then);
             let from = if step.crash_point().is_some() { last_fault } else { index };
             assert!(heal.is_none_or(|heal| cycle[from..].contains(&heal)), "{step} in {drill:?}");
         }
@@ -105,7 +106,7 @@ fn a_cycle_heals_its_faults_and_is_short() {
         );
         assert!(has_peers || length <= 10, "{drill:?}: {length}");
         sizes.entry(has_peers).or_default().insert(trial.setup.nodes);
-        let failing = trial.timeline.steps.iter().filter(|step| step.verb() == "fail");
+        let failing = trial.timeline.schedule.steps.iter().filter(|step| step.verb() == "fail");
         let nodes =
             BTreeSet::from_iter(failing.map(|step| step.crash_point().unwrap().nodes.to_string()));
         assert!(nodes.len() < 2 && nodes.iter().all(|node| node.starts_with('n')), "{nodes:?}");
@@ -135,10 +136,11 @@ fn a_power_loss_that_discards_nothing_is_only_a_kill() {
     let mut entry = HUNT.1.iter().find(cuts_power).unwrap().clone();
     entry.note.choices.clone_from(&HUNT.1[0].note.choices);
     let timeline = &entry.note.trial.timeline;
-    let losses =
-        (0..timeline.steps.len()).filter(|index| timeline.steps[*index].verb() == "power-loss");
+    let losses = (0..timeline.schedule.steps.len())
+        .filter(|index| timeline.schedule.steps[*index].verb() == "power-loss");
     entry.note.outcome.harmless = losses.skip(2).collect();
-    let (mut hunt, cycles) = (Hunt::default(), timeline.steps.len() / timeline.cycle.unwrap());
+    let (mut hunt, cycles) =
+        (Hunt::default(), timeline.schedule.steps.len() / timeline.cycle.unwrap());
     hunt.add(entry);
     let Covered { effective_faults, activities, .. } = hunt.coverage();
     assert_eq!(effective_faults, [("kill".into(), cycles - 2), ("power-loss".into(), 2)].into());
@@ -164,9 +166,9 @@ fn a_drill_shrinks_to_its_failing_cycle_and_a_number_of_repeats() {
     let trials = drills(&HUNT.1).filter(|(_, drill)| is_aimed(drill)).step_by(9);
     for (number, (trial, drill)) in trials.enumerate() {
         let mut timeline = trial.timeline.clone();
-        timeline.steps = timeline.steps.iter().map(Step::as_kill).collect();
-        timeline.tracks_first_start = false;
-        timeline.steps.truncate(8 * timeline.cycle.unwrap());
+        timeline.schedule.steps = timeline.schedule.steps.iter().map(Step::as_kill).collect();
+        timeline.schedule.settings.tracks_first_start = false;
+        timeline.schedule.steps.truncate(8 * timeline.cycle.unwrap());
         let points = Vec::from_iter(timeline.targeted_crash_points().cloned());
         let (culprit, kinds) = (&points[number % points.len()], timeline.fault_kinds());
         let shows = |tried: &Timeline| {
@@ -187,8 +189,8 @@ fn a_drill_shrinks_to_its_failing_cycle_and_a_number_of_repeats() {
         );
         assert!(tried.iter().all(|tried| tried.written_steps() <= timeline.written_steps()));
         let parsed: Schedule =
-            format!("seed {}\n{}", timeline.seed, lines.join("\n")).parse().unwrap();
-        assert_eq!(parsed, found.timeline.schedule().unwrap());
+            format!("seed {}\n{}", timeline.schedule.seed, lines.join("\n")).parse().unwrap();
+        assert_eq!(parsed, found.timeline.expand().unwrap());
     }
 }
 
@@ -202,13 +204,13 @@ fn a_crash_point_and_the_tracking_of_the_first_start_stay_only_if_they_are_neede
         ))
     };
     let mut timeline = Timeline::of_cycles(1, &[cycle(1), cycle(2)], 4_000).unwrap();
-    timeline.tracks_first_start = true;
+    timeline.schedule.settings.tracks_first_start = true;
     let run = super::minimise::with_all_steps_effective(timeline);
     for needs_tracking in [false, true] {
         let shows = |tried: &Timeline| {
             has(tried, "admin defrag")
                 && tried.has_power_loss()
-                && (tried.tracks_first_start || !needs_tracking)
+                && (tried.schedule.settings.tracks_first_start || !needs_tracking)
         };
         let mut lines = super::minimise::minimise_against(&run, shows).0.timeline.lines();
         assert!(lines.pop().unwrap().starts_with("then repeat "));
@@ -275,18 +277,21 @@ fn a_drill_shrinks_to_a_kill_and_a_power_loss_if_it_needs_both() {
 fn the_fallback_of_a_crash_point_is_the_same_crash_of_the_same_nodes() {
     let mut checked = BTreeSet::new();
     for (trial, drill) in drills(&HUNT.1).filter(|(_, drill)| drill.method == Method::Crashes) {
-        for cycle in
-            trial.timeline.cycle.iter().flat_map(|length| trial.timeline.steps.chunks(*length))
+        for cycle in trial
+            .timeline
+            .cycle
+            .iter()
+            .flat_map(|length| trial.timeline.schedule.steps.chunks(*length))
         {
             let aimed = &cycle[drill.interrupts_at.unwrap()];
             let next = &cycle[cycle.iter().position(Step::waits_for_crash_point).unwrap() + 1];
-            if next.kind().is_some() {
-                let nodes = if aimed.action().contains("others") {
+            if next.fault_kind().is_some() {
+                let nodes = if aimed.fault().unwrap().to_string().contains("others") {
                     "everyone".into()
                 } else {
                     aimed.crash_point().unwrap().nodes.to_string()
                 };
-                assert_eq!(next.action(), format!("{} {nodes}", aimed.verb()), "{drill:?}");
+                assert_eq!(next.kind.to_string(), format!("{} {nodes}", aimed.verb()), "{drill:?}");
                 checked.insert(&drill.activity);
             }
         }

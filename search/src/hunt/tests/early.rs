@@ -6,6 +6,7 @@ use super::*;
 use crate::hunt::search_space::Space;
 use crate::hunt::state::Hunt;
 use crate::hunt::trial::Trial;
+use rashomon_nemesis::internal::language::schedule::step::Step;
 
 /// Returns the first `count` runs of the hunt with `seed`, none of which has ended.
 fn first_runs(space: &Space, seed: u64, count: u64) -> Vec<Trial> {
@@ -29,7 +30,8 @@ fn a_hunt_opens_with_the_basic_faults_on_the_users_own_cluster() {
         ] {
             assert!(run.timeline.lines().iter().any(|line| line.contains(step)), "{seed}: {step}");
         }
-        let aimed = syncs.timeline.steps.iter().filter(|step| step.crash_point().is_some());
+        let aimed =
+            syncs.timeline.schedule.steps.iter().filter(|step| step.crash_point().is_some());
         let kinds = Vec::from_iter(aimed.map(Step::verb));
         assert_eq!(BTreeSet::from_iter(kinds.windows(2)).len(), 4, "{kinds:?}");
     }

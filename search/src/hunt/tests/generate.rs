@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 use rashomon_nemesis::internal::language::fault::Fault;
+use rashomon_nemesis::internal::language::schedule::step::Step;
 use rashomon_nemesis::{FaultKind, FaultKinds, Schedule};
 
 use super::*;
@@ -37,7 +38,8 @@ fn every_trial_is_valid_and_survives_printing_and_storing() {
     {
         let plan = trial.plan(&*system, None).unwrap_or_else(|it| panic!("{it}: {trial:?}"));
         plan.validate(&*system).unwrap_or_else(|it| panic!("{it}: {trial:?}"));
-        let text = format!("seed {}\n{}", trial.timeline.seed, trial.timeline.lines().join("\n"));
+        let text =
+            format!("seed {}\n{}", trial.timeline.schedule.seed, trial.timeline.lines().join("\n"));
         assert_eq!(
             text.parse::<Schedule>().as_ref().ok(),
             plan.faults.explicit_schedule(),
@@ -156,7 +158,7 @@ fn each_basic_fault_follows_each_other_and_hits_every_role() {
     let (_, log) = hunt(&store(false), 200, |_| false);
     let (mut pairs, mut text) = (BTreeSet::new(), String::new());
     for timeline in trials(&log).map(|it| &it.timeline) {
-        let kinds = Vec::from_iter(timeline.steps.iter().filter_map(Step::kind));
+        let kinds = Vec::from_iter(timeline.schedule.steps.iter().filter_map(Step::fault_kind));
         pairs.extend(kinds.windows(2).map(|it| it.join(", ")));
         text += &(timeline.lines().join("\n") + "\n");
     }
@@ -177,13 +179,14 @@ fn no_run_has_faults_that_could_destroy_the_data_of_a_quorum() {
     let (_, log) = hunt(&store(true), 300, |_| false);
     let mut damaging = 0;
     for Trial { setup, timeline, .. } in trials(&log) {
-        let damaged = |step: &Step| match &step.step.fault {
-            Fault::File(_, nodes) => Some(nodes.to_string()),
+        let damaged = |step: &Step| match step.fault() {
+            Some(Fault::File(_, nodes)) => Some(nodes.to_string()),
             _ => {
                 step.crash_point().filter(|_| step.verb() == "fail").map(|it| it.nodes.to_string())
             }
         };
-        let nodes = Vec::from_iter(BTreeSet::from_iter(timeline.steps.iter().filter_map(damaged)));
+        let nodes =
+            Vec::from_iter(BTreeSet::from_iter(timeline.schedule.steps.iter().filter_map(damaged)));
         assert!(nodes.len() < 2 && nodes.iter().all(|it| it.starts_with('n')), "{nodes:?}");
         if has(timeline, "flip") || has(timeline, "truncate") {
             damaging += 1;
@@ -201,7 +204,7 @@ fn custom_faults_are_never_mixed_with_outages() {
     let (_, log) = hunt(&store(true), 100, |_| false);
     let custom = Vec::from_iter(trials(&log).filter(|it| has(&it.timeline, "inject busy")));
     assert!(!custom.is_empty());
-    for step in custom.iter().flat_map(|it| &it.timeline.steps) {
+    for step in custom.iter().flat_map(|it| &it.timeline.schedule.steps) {
         assert!(!crate::hunt::walk::takes_out_of_service(step), "{step}");
     }
 }
@@ -238,8 +241,8 @@ fn a_narrowed_hunt_has_only_the_given_size_workload_and_faults() {
         let (mut seen, log) = (BTreeSet::new(), run_fake_hunt_in(&space, 20, |_| false).1);
         for Trial { setup, timeline, .. } in trials(&log) {
             assert!(setup.nodes == 3 && setup.workload.starts_with("set:keys=7"), "{setup:?}");
-            let faults = timeline.steps.iter().filter(|it| it.directive.is_none());
-            let faults = faults.map(|it| &it.step.fault).filter(|it| it.is_injection());
+            let faults = timeline.schedule.steps.iter().filter(|it| !it.is_directive());
+            let faults = faults.filter_map(Step::fault).filter(|it| it.is_injection());
             seen.extend(faults.filter_map(FaultKind::of));
         }
         assert_eq!(seen, kinds.0);

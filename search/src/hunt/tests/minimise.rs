@@ -10,9 +10,13 @@ use crate::hunt::state::{Entry, Hunt, Note, Reproduction};
 use crate::hunt::timeline::Timeline;
 use crate::hunt::trial::Trial;
 use crate::triage::tests::violation;
+use rashomon_nemesis::internal::language::schedule::step::Step;
+use rashomon_nemesis::internal::language::schedule::step::Timing;
+use rashomon_nemesis::internal::language::syntax::TextDuration;
 
 pub(super) fn with_all_steps_effective(timeline: Timeline) -> (Timeline, Outcome) {
-    let outcome = Outcome { effective: (0..timeline.steps.len()).collect(), ..Outcome::default() };
+    let outcome =
+        Outcome { effective: (0..timeline.schedule.steps.len()).collect(), ..Outcome::default() };
     (timeline, outcome)
 }
 
@@ -26,7 +30,7 @@ fn timeline_with_six_crashes() -> (Timeline, Outcome) {
     };
     let mut all = steps(&String::from_iter((0..6).map(crash)));
     for mut step in steps("at 500ms admin compact on n2; at 500ms admin defrag on n2") {
-        step.repeats = Some((step.step.at, step.step.at));
+        step.timing = Timing::Every { period: step.at, until: step.at };
         all.push(step);
     }
     with_all_steps_effective(Timeline::new(1, all).with_length(14_000))
@@ -56,7 +60,7 @@ fn minimising_prefers_a_kill_to_other_shutdowns() {
     for verb in ["stop", "power-loss"] {
         let steps = steps(&format!("at 1s {verb} n1 for 100ms"));
         let run = (Timeline::new(1, steps), Outcome { effective: vec![0], ..Outcome::default() });
-        let found = minimise_against(&run, |it| !it.steps.is_empty()).0;
+        let found = minimise_against(&run, |it| !it.schedule.steps.is_empty()).0;
         assert_eq!(found.timeline.lines(), ["at 1s kill n1 for 0.1s"]);
     }
 }
@@ -81,15 +85,18 @@ fn fault_steps_round_trip_through_a_plan() {
     let mut trial = hunt(&store, 1, |_| false).1.remove(0).note.trial;
     (trial.setup.nodes, trial.timeline) = (3, timeline_with_six_crashes().0);
     let read = Timeline::of(&trial.plan(&store, None).unwrap());
-    let lines =
-        |timeline: &Timeline| BTreeSet::from_iter(timeline.steps.iter().map(Step::to_string));
+    let lines = |timeline: &Timeline| {
+        BTreeSet::from_iter(timeline.schedule.steps.iter().map(Step::to_string))
+    };
     assert_eq!(lines(&read), lines(&trial.timeline));
     assert_eq!(read.targeted_crash_points().count(), 6);
 }
 
 #[test]
 fn unfired_crash_point_steps_are_dropped_without_a_rerun() {
-    let timeline = Timeline { spacing: Some(100), ..timeline_with_six_crashes().0 };
+    let timeline = timeline_with_six_crashes().0.edited(|schedule| {
+        schedule.settings.spacing = Some(TextDuration(Duration::from_millis(100)));
+    });
     let outcome = Outcome { effective: vec![4, 1], ..Outcome::default() };
     let late = minimise(&timeline, &outcome, &mut |_: &Timeline, _: Phase| None);
     assert_eq!(
@@ -114,7 +121,7 @@ fn a_rare_violation_does_not_make_its_schedule_longer() {
         with_all_steps_effective(Timeline::new(1, steps("at 1s kill n1 for 1s")));
     let mut runs = 0;
     let found = minimise(&timeline, &outcome, &mut |tried: &Timeline, phase: Phase| {
-        assert!(tried.steps.len() <= 1 && tried.length <= timeline.length, "{tried:?}");
+        assert!(tried.schedule.steps.len() <= 1 && tried.length <= timeline.length, "{tried:?}");
         runs += u32::from(phase == Phase::Measure);
         Some(phase == Phase::Measure && runs == 3)
     });
@@ -152,13 +159,13 @@ fn minimising_keeps_exactly_the_kinds_of_fault_that_are_needed() {
             }
         };
         let all = steps(&String::from_iter(actions.into_iter().enumerate().map(line)));
-        let kinds = all.iter().filter_map(Step::kind).enumerate();
+        let kinds = all.iter().filter_map(Step::fault_kind).enumerate();
         let needs = BTreeSet::from_iter(kinds.filter(|it| bits >> it.0 & 1 == 1).map(|it| it.1));
         let run = with_all_steps_effective(Timeline::new(1, all));
         let (found, tried) = minimise_against(&run, |it| needs.is_subset(&it.fault_kinds()));
         assert_eq!((found.needs.as_ref(), &found.point), (Some(&needs), &None), "{form}");
         assert_eq!(found.timeline.targeted_crash_points().count(), 0, "{found:?}");
-        assert!(tried[0].steps.is_empty(), "a run without faults comes first");
+        assert!(tried[0].schedule.steps.is_empty(), "a run without faults comes first");
         assert!(tried[1].targeted_crash_points().next().is_none(), "plain faults come second");
     }
 }
@@ -168,20 +175,20 @@ fn a_walk_shrinks_to_the_two_faults_that_matter_and_every_candidate_is_valid() {
     let (store, mut shrunk) = (store(false), 0);
     for Entry { note: Note { trial, .. }, .. } in hunt(&store, 40, |_| false).1 {
         let is_fault =
-            |it: &&Step| it.kind().is_some() && !["stop", "power-loss"].contains(&it.verb());
-        let faults = Vec::from_iter(trial.timeline.steps.iter().filter(is_fault));
+            |it: &&Step| it.fault_kind().is_some() && !["stop", "power-loss"].contains(&it.verb());
+        let faults = Vec::from_iter(trial.timeline.schedule.steps.iter().filter(is_fault));
         let [_, first, .., second, _] = faults[..] else { continue };
         let shows = |it: &Timeline| {
-            it.steps.iter().skip_while(|it| *it != first).skip(1).any(|it| it == second)
+            it.schedule.steps.iter().skip_while(|it| *it != first).skip(1).any(|it| it == second)
         };
         let (found, tried) =
             minimise_against(&with_all_steps_effective(trial.timeline.clone()), shows);
         assert!(shows(&found.timeline), "{found:?}");
         if faults.len() <= 20 {
             shrunk += 1;
-            let steps = found.timeline.repeated_cycle().unwrap_or(&found.timeline.steps);
+            let steps = found.timeline.repeated_cycle().unwrap_or(&found.timeline.schedule.steps);
             assert!(
-                steps.iter().filter_map(Step::kind).count() <= 2 || steps.len() < 10,
+                steps.iter().filter_map(Step::fault_kind).count() <= 2 || steps.len() < 10,
                 "{found:?}"
             );
         }
@@ -195,7 +202,7 @@ fn a_walk_shrinks_to_the_two_faults_that_matter_and_every_candidate_is_valid() {
 #[test]
 fn spaced_crash_points_shrink_to_a_sequence_with_the_one_that_matters() {
     let (mut timeline, outcome) = timeline_with_six_crashes();
-    timeline.spacing = Some(100);
+    timeline.schedule.settings.spacing = Some(TextDuration(Duration::from_millis(100)));
     for culprit in (0..6).map(disk_call_point) {
         let shows = |it: &Timeline| it.targeted_crash_points().any(|it| *it == culprit);
         let found = minimise_against(&(timeline.clone(), outcome.clone()), shows).0;
@@ -276,10 +283,13 @@ fn fast_runs_find_a_short_cycle_that_needs_luck_wherever_its_cause_is() {
         let mut runs = 0;
         let shows = |tried: &Timeline| {
             runs += 1;
-            let is_lucky = ChaCha8Rng::seed_from_u64(tried.seed).random_ratio(1, 5);
+            let is_lucky = ChaCha8Rng::seed_from_u64(tried.schedule.seed).random_ratio(1, 5);
             match tried.repeated_cycle() {
                 Some(_) => has_cause(tried) && is_lucky,
-                None => tried.seed == 1 && tried.steps.starts_with(&timeline.steps[..cause + 3]),
+                None => {
+                    tried.schedule.seed == 1
+                        && tried.schedule.steps.starts_with(&timeline.schedule.steps[..cause + 3])
+                }
             }
         };
         let found = minimise(&timeline, &outcome, &mut FastRuns(shows));
@@ -295,7 +305,7 @@ fn a_search_that_is_continued_tries_other_seeds() {
     struct Continued(u64, BTreeSet<u64>);
     impl Attempts for Continued {
         fn attempt(&mut self, timeline: &Timeline, _: Phase) -> Option<bool> {
-            self.1.insert(timeline.seed);
+            self.1.insert(timeline.schedule.seed);
             (self.1.len() < 200).then_some(false)
         }
 
@@ -313,5 +323,5 @@ fn a_search_that_is_continued_tries_other_seeds() {
         minimise(&timeline, &outcome, &mut attempts);
         attempts.1
     });
-    assert_eq!((first.len(), &first & &second), (200, [timeline.seed].into()));
+    assert_eq!((first.len(), &first & &second), (200, [timeline.schedule.seed].into()));
 }

@@ -19,9 +19,10 @@ use rashomon_harness::internal::system::variation::Variation;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
 use rashomon_nemesis::internal::language::fault::crash_point::{CrashPoint, SeenPoint};
+use rashomon_nemesis::internal::language::schedule::step::Step;
 use rashomon_nemesis::{FaultKind, FaultKinds, Node, Schedule};
 
-use super::timeline::step::{Step, StepExt};
+use super::timeline::step::StepExt;
 use super::*;
 use crate::campaign::plan::Shard;
 use crate::campaign::summary;
@@ -127,7 +128,7 @@ fn find(name: &str) -> Result<Arc<dyn System>, Unsuitable> {
 }
 
 pub(super) fn steps(text: &str) -> Vec<Step> {
-    text.parse::<Schedule>().unwrap().typed_lines()
+    text.parse::<Schedule>().unwrap().draft().steps
 }
 
 /// Returns whether `timeline` has a step of this `kind`.
@@ -181,15 +182,20 @@ fn run_fake_hunt_in(
     for seed in 0..runs {
         let mut trial = hunt.trial(space, seed);
         // A real run has time for only some cycles.
-        trial.timeline.steps.truncate(trial.timeline.cycle.map_or(usize::MAX, |cycle| 30 * cycle));
+        trial
+            .timeline
+            .schedule
+            .steps
+            .truncate(trial.timeline.cycle.map_or(usize::MAX, |cycle| 30 * cycle));
         let mut record = Record::new(cell, seed, Ending::Valid, String::new(), String::new());
         if fails(&trial) {
             (record.ending, record.kind) = (Ending::Violation, Some(Signature::invariant("x")));
         }
         // A run stops at its violation.
-        let steps = &trial.timeline.steps;
+        let steps = &trial.timeline.schedule.steps;
         let fails_with = |count: &usize| {
-            let timeline = Timeline { steps: steps[..*count].to_vec(), ..trial.timeline.clone() };
+            let timeline =
+                trial.timeline.clone().edited(|schedule| schedule.steps = steps[..*count].to_vec());
             fails(&Trial { timeline, ..trial.clone() })
         };
         let is_cut_short = trial.timeline.cycle.is_some() && record.ending == Ending::Violation;

@@ -19,7 +19,7 @@ use crate::triage::tests::violation;
 fn violation_without_faults_is_not_grouped_with_one_under_other_store_settings() {
     let mut template = hunt(&store(true), 1, |_| true).1.remove(0);
     template.record.kind = Some(violation("stale").signature);
-    template.note.trial.timeline.steps.clear();
+    template.note.trial.timeline.schedule.steps.clear();
     for (store, steps, findings) in
         [("store:a=1", 1, 2), ("store:a=1", 0, 1), ("store:b=2,a=1,c=3", 1, 1)]
     {
@@ -27,7 +27,8 @@ fn violation_without_faults_is_not_grouped_with_one_under_other_store_settings()
             (template.clone(), template.clone(), Hunt::default());
         first.note.trial.setup.store = "store:a=1,b=2".into();
         (second.record.seed, second.note.trial.setup.store) = (1, store.into());
-        second.note.trial.timeline.steps = vec![super::steps("at 1s kill n1").remove(0); steps];
+        second.note.trial.timeline.schedule.steps =
+            vec![super::steps("at 1s kill n1").remove(0); steps];
         second.note.outcome.effective = vec![0];
         hunt.add(first);
         hunt.add(second);
@@ -134,7 +135,7 @@ fn random_settings_do_not_split_a_finding() {
         let Trial { setup, timeline, .. } = &mut entry.note.trial;
         stores.insert(setup.store.clone());
         // A finding without faults is kept apart from runs that lack its settings.
-        timeline.steps = steps(if entry.record.seed == 0 { "" } else { "at 1s kill n1" });
+        timeline.schedule.steps = steps(if entry.record.seed == 0 { "" } else { "at 1s kill n1" });
         if entry.record.seed == 0 {
             *setup = setup.with_varied_settings(vec!["batch=0".into()]);
         }
@@ -177,7 +178,7 @@ fn minimising_continues_from_a_shorter_schedule_that_reproduced_the_finding() {
     for (kills, reproduced, expected) in [(2, 1, 2), (2, 0, 3), (3, 1, 3)] {
         let entry = entry.clone().with_reproduction(reproduction(kills, [reproduced, 4]));
         let (trial, outcome) = entry.starting_point();
-        assert_eq!(trial.timeline.steps.len(), expected);
+        assert_eq!(trial.timeline.schedule.steps.len(), expected);
         assert_eq!(outcome == entry.note.outcome, expected == 3);
     }
 }

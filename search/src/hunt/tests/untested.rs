@@ -72,7 +72,7 @@ fn runs_and_their_waits_are_longer_than_the_command() {
         let mut waits = 0;
         for timeline in timelines.iter().filter(|timeline| !timeline.crashes_during_first_start()) {
             assert!(timeline.length >= 5 * command_ms, "{timeline:?}");
-            for step in timeline.steps.iter().filter(|step| step.waits_for_crash_point()) {
+            for step in timeline.schedule.steps.iter().filter(|step| step.waits_for_crash_point()) {
                 assert!(
                     step.wait().unwrap().time >= Duration::from_millis(2 * command_ms),
                     "{step}"

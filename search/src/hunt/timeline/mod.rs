@@ -2,8 +2,8 @@
 //! the run's length. Times are in milliseconds.
 
 pub(crate) mod step;
-mod stored;
 
+use std::num::NonZeroUsize;
 use std::time::Duration;
 
 use rashomon_checker::internal::common::sort;
@@ -14,11 +14,16 @@ use rashomon_harness::plan::Plan;
 use rashomon_harness::system::Unsuitable;
 use rashomon_nemesis::internal::language::fault::Fault;
 use rashomon_nemesis::internal::language::fault::crash_point::CrashPoint;
+use rashomon_nemesis::internal::language::schedule::draft::Draft;
+use rashomon_nemesis::internal::language::schedule::settings::Settings;
+use rashomon_nemesis::internal::language::schedule::step::Step;
+use rashomon_nemesis::internal::language::schedule::step::StepKind;
+use rashomon_nemesis::internal::language::schedule::step::Timing;
 use rashomon_nemesis::internal::language::wait::Event;
 use rashomon_nemesis::{FaultPlan, Schedule};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
-use step::{Step, StepExt, millis};
+use step::{StepExt, millis};
 
 /// Time that clients run before the first fault at a fixed time.
 pub(super) const WARM_UP: u64 = 1_000;
@@ -32,60 +37,33 @@ const STEP_TIME: u64 = 300;
 /// The faults of a run, and its length.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Timeline {
-    /// The seed of the schedule's random choices.
-    pub(super) seed: u64,
     /// The steps with a time, followed by the sequence.
-    #[serde(with = "stored")]
-    pub(super) steps: Vec<Step>,
+    #[serde(flatten)]
+    pub(super) schedule: Draft,
     /// Time that the clients run.
     pub(super) length: u64,
-    /// Whether the run records which crash points the nodes reach.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(super) lists_points: bool,
-    /// Whether the schedule has `track first-start`.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(super) tracks_first_start: bool,
-    /// Whether the schedule has `allow async-io`.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(super) allows_async_io: bool,
-    /// The number of steps in each cycle, if `steps` is a sequence of cycles.
-    #[serde(
-        default,
-        skip_serializing_if = "Option::is_none",
-        deserialize_with = "stored::positive"
-    )]
+    /// The number of steps in each cycle, if the steps are a sequence of cycles.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "positive")]
     pub(super) cycle: Option<usize>,
-    /// The time in `space crash-points by`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) spacing: Option<u64>,
-    /// The names that n1, n2 and so on stand for in `steps`, if the nodes have names.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(super) names: Vec<String>,
+}
+
+/// Reads the number of steps in a cycle, which cannot be 0.
+fn positive<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<usize>, D::Error> {
+    Ok(Option::<NonZeroUsize>::deserialize(deserializer)?.map(NonZeroUsize::get))
 }
 
 impl Timeline {
     /// Returns a timeline of these steps, which has time for all of them even if every wait lasts
     /// until its deadline.
     pub(super) fn new(seed: u64, mut steps: Vec<Step>) -> Self {
-        sort::by(&mut steps, |step| step.follows);
-        let timed = steps.iter().filter(|step| !step.follows && !step.is_background());
+        sort::by(&mut steps, |step| step.is_in_sequence());
+        let timed = steps.iter().filter(|step| !step.is_in_sequence() && !step.is_background());
         let time = |step: &Step| step.wait().map_or(STEP_TIME + step.end(), |it| millis(it.time));
         let sequence =
-            steps.iter().filter(|step| step.follows).map(time).reduce(u64::saturating_add);
+            steps.iter().filter(|step| step.is_in_sequence()).map(time).reduce(u64::saturating_add);
         let end = timed.map(Step::end).chain(sequence).max();
         let length = end.map_or(FAULT_FREE_LENGTH, |end| end.saturating_add(COOL_DOWN));
-        let timeline = Timeline {
-            seed,
-            steps,
-            length,
-            lists_points: false,
-            tracks_first_start: false,
-            allows_async_io: false,
-            cycle: None,
-            spacing: None,
-            names: Vec::new(),
-        };
-        timeline.with_length(length)
+        Timeline { schedule: Draft::new(seed, steps), length, cycle: None }.with_length(length)
     }
 
     /// Returns a timeline of `length` with these equally long `cycles`, unless there are none.
@@ -96,17 +74,17 @@ impl Timeline {
 
     /// Returns the timeline with its sequence run this many `times`, if it has nothing else.
     pub(super) fn repeated(mut self, times: usize) -> Self {
-        if self.steps.first().is_some_and(|step| step.follows) {
-            self.cycle = Some(self.steps.len());
-            self.steps = vec![self.steps; times].concat();
+        if self.schedule.steps.first().is_some_and(|step| step.is_in_sequence()) {
+            self.cycle = Some(self.schedule.steps.len());
+            self.schedule.steps = vec![self.schedule.steps; times].concat();
         }
         self
     }
 
     /// Returns the steps of one cycle, if the timeline repeats it unchanged.
     pub(super) fn repeated_cycle(&self) -> Option<&[Step]> {
-        let mut cycles = self.steps.chunks(self.cycle?);
-        let first = cycles.next().filter(|first| first.len() < self.steps.len())?;
+        let mut cycles = self.schedule.steps.chunks(self.cycle?);
+        let first = cycles.next().filter(|first| first.len() < self.schedule.steps.len())?;
         cycles.all(|cycle| cycle == first).then_some(first)
     }
 
@@ -117,21 +95,22 @@ impl Timeline {
             run.faults.iter().filter(|span| span.requested_fault().is_some()).peekable();
         let mut healed_ns = None;
         let mut delay = Duration::ZERO;
-        for Step { step, .. } in &mut self.steps {
-            let mut actual_ns = healed_ns.take().filter(|_| !step.fault.is_injection());
-            if let Some(fault) =
-                faults.next_if(|span| span.requested_fault().as_ref() == Some(&step.fault))
+        for step in &mut self.schedule.steps {
+            let mut actual_ns = healed_ns.take().filter(|_| !step.is_injection());
+            if let Some(own) = step.fault_mut()
+                && let Some(fault) =
+                    faults.next_if(|span| span.requested_fault().as_ref() == Some(own))
             {
                 (actual_ns, healed_ns) = (Some(fault.from_ns), fault.to_ns);
                 if let Some(action) = fault.action().filter(|_| run.leaders.is_empty()) {
-                    step.fault = action.fault();
+                    *own = action.fault();
                 }
             }
             let actual = Duration::from_millis(actual_ns.unwrap_or(0) / 1_000_000);
             delay = delay.max(actual.saturating_sub(step.at));
             step.at += delay;
         }
-        self.steps.retain(|line| line.at() <= self.length);
+        self.schedule.steps.retain(|line| line.start() <= self.length);
     }
 
     /// Extracts the fault schedule of `plan`. An admin action that occurs three or more times at
@@ -143,69 +122,63 @@ impl Timeline {
                 Schedule::new(*seed, plan.faults.steps().map(|(_, step)| step).collect())
             }
         };
-        let (lines, mut steps) = (schedule.typed_lines(), Vec::<Step>::new());
+        let Draft { seed, steps: lines, settings, names } = schedule.draft();
+        let mut steps = Vec::<Step>::new();
         for line in &lines {
             let is_same = |it: &&Step| {
                 line.admin_action().is_some()
-                    && !line.follows
-                    && !it.follows
-                    && it.directive == line.directive
+                    && !line.is_in_sequence()
+                    && !it.is_in_sequence()
+                    && it.kind == line.kind
             };
             let mut step = line.clone();
             if let [first, between @ .., _, last] = &*Vec::from_iter(lines.iter().filter(is_same)) {
                 if steps.iter().any(|it| is_same(&it)) {
                     continue;
                 }
-                let period = (last.at() - first.at()) / (between.len() as u64 + 2);
-                step.repeats = Some((Duration::from_millis(period.max(1)), plan.time_limit()));
+                let period = (last.start() - first.start()) / (between.len() as u64 + 2);
+                step.timing = Timing::Every {
+                    period: Duration::from_millis(period.max(1)),
+                    until: plan.time_limit(),
+                };
             }
             steps.push(step);
         }
-        let (spacing, timeline) =
-            (schedule.spacing().map(millis), Timeline::new(schedule.seed(), steps));
-        let mut timeline = Timeline {
-            spacing,
-            names: schedule.node_names().to_vec(),
-            tracks_first_start: schedule.tracks_first_start(),
-            allows_async_io: schedule.allows_async_io(),
-            ..timeline
-        };
-        let steps = &timeline.steps;
+        let mut timeline = Timeline::new(seed, steps);
+        timeline.schedule.settings = Settings { lists_crash_points: false, ..settings };
+        timeline.schedule.names = names;
+        let steps = &timeline.schedule.steps;
         let is_period = |period: &usize| {
             steps.len().is_multiple_of(*period) && steps[*period..] == steps[..steps.len() - period]
         };
-        timeline.cycle = (1..=steps.len() / 2).find(is_period).filter(|_| steps[0].follows);
+        timeline.cycle =
+            (1..=steps.len() / 2).find(is_period).filter(|_| steps[0].is_in_sequence());
         timeline.with_length(millis(plan.time_limit()))
     }
 
     /// Returns the lines of the schedule, without its seed.
     pub fn lines(&self) -> Vec<String> {
-        let settings = [
-            self.lists_points.then(|| "list crash-points".to_owned()),
-            self.tracks_first_start.then(|| "track first-start".to_owned()),
-            self.allows_async_io.then(|| "allow async-io".to_owned()),
-            self.spacing.map(|it| format!("space crash-points by {it}ms")),
-        ];
         let cycle = self.repeated_cycle();
-        let named = |step: &Step| Schedule::name_nodes(&step.to_string(), &self.names);
-        let steps = cycle.unwrap_or(&self.steps).iter().map(named);
-        let repeat =
-            cycle.map(|cycle| format!("then repeat {} times", self.steps.len() / cycle.len()));
-        settings.into_iter().flatten().chain(steps).chain(repeat).collect()
+        let named = |step: &Step| Schedule::name_nodes(&step.to_string(), &self.schedule.names);
+        let steps = cycle.unwrap_or(&self.schedule.steps).iter().map(named);
+        let repeat = cycle
+            .map(|cycle| format!("then repeat {} times", self.schedule.steps.len() / cycle.len()));
+        self.schedule.settings.lines().into_iter().chain(steps).chain(repeat).collect()
     }
 
     /// Returns the number of lines that are steps.
     pub(super) fn written_steps(&self) -> usize {
-        self.repeated_cycle().map_or(self.steps.len(), |cycle| cycle.len() + 1)
+        self.repeated_cycle().map_or(self.schedule.steps.len(), |cycle| cycle.len() + 1)
     }
 
-    pub(super) fn schedule(&self) -> Result<Schedule, Unsuitable> {
-        let settings = (self.lists_points, self.spacing.map(Duration::from_millis));
-        Schedule::of_lines(self.seed, &self.steps, settings)
-            .map(|schedule| schedule.with_first_start_tracked(self.tracks_first_start))
-            .map(|schedule| schedule.with_async_io(self.allows_async_io))
-            .and_then(|schedule| schedule.for_nodes(&self.names).ok())
-            .ok_or_else(|| Unsuitable("the schedule has too many steps".into()))
+    pub(super) fn expand(&self) -> Result<Schedule, Unsuitable> {
+        self.schedule.expand().ok_or_else(|| Unsuitable("the schedule has too many steps".into()))
+    }
+
+    /// Returns the timeline after `edit` has changed its schedule, and nothing else.
+    pub(super) fn edited(mut self, edit: impl FnOnce(&mut Draft)) -> Self {
+        edit(&mut self.schedule);
+        self
     }
 
     /// Returns `plan` with this timeline's faults and length.
@@ -214,7 +187,7 @@ impl Timeline {
     /// Fails if the timeline is not a valid schedule.
     pub(crate) fn apply_to(&self, plan: &Plan) -> Result<Plan, Unsuitable> {
         let time_limit_s = Duration::from_millis(self.length).as_secs_f64();
-        Ok(Plan { faults: FaultPlan::Given(self.schedule()?), time_limit_s, ..plan.clone() })
+        Ok(Plan { faults: FaultPlan::Given(self.expand()?), time_limit_s, ..plan.clone() })
     }
 
     /// Like [`apply_to`](Self::apply_to), but a seed other than that of the faults in `plan` also becomes
@@ -224,7 +197,7 @@ impl Timeline {
             FaultPlan::Given(schedule) => schedule.seed(),
             FaultPlan::Drawn { seed, .. } => *seed,
         };
-        let seed = if self.seed == own { plan.seed } else { self.seed };
+        let seed = if self.schedule.seed == own { plan.seed } else { self.schedule.seed };
         Ok(Plan { seed, ..self.apply_to(plan)? })
     }
 
@@ -232,14 +205,16 @@ impl Timeline {
     /// schedule's text. That text keeps `every` steps instead of listing each repetition.
     pub(crate) fn shorten_command(&self, command: &str, plan: &Plan) -> String {
         let lines: String = self.lines().into_iter().map(|line| format!("; {line}")).collect();
-        let text = quote(format!("seed {}{lines}", self.seed));
+        let text = quote(format!("seed {}{lines}", self.schedule.seed));
         command.replace(&plan.faults.arguments(), &format!("--schedule {text}"))
     }
 
     /// Sets the run's length. Admin actions that repeat throughout the run are extended to match.
     pub(super) fn with_length(mut self, length: u64) -> Self {
-        for step in self.steps.iter_mut().filter(|step| step.is_background()) {
-            step.repeats = step.repeats.map(|(period, _)| (period, Duration::from_millis(length)));
+        for step in self.schedule.steps.iter_mut().filter(|step| step.is_background()) {
+            if let Timing::Every { until, .. } = &mut step.timing {
+                *until = Duration::from_millis(length);
+            }
         }
         Timeline { length, ..self }
     }
@@ -253,17 +228,22 @@ impl Timeline {
                 step = step::wait(None, step.wait().map_or(0, |it| millis(it.time)));
             }
             is_armed = step.fixed_delay().is_none()
-                && (is_armed || step.follows && step.crash_point().is_some());
-            let fault = &step.step.fault;
-            heals.extend(fault.healing_step());
-            let heal =
-                if matches!(fault, Fault::Restart(_)) { &Fault::Restart(None) } else { fault };
-            let is_heal = step.follows && step.directive.is_none() && !fault.is_injection();
+                && (is_armed || step.is_in_sequence() && step.crash_point().is_some());
+            heals.extend(step.healing_step());
+            let heals_nothing = step.is_in_sequence()
+                && match &step.kind {
+                    StepKind::Heal { fault: Fault::Restart(_), .. } => {
+                        !heals.contains(&Fault::Restart(None))
+                    }
+                    StepKind::Heal { fault: Fault::Cure(part, _), .. } => {
+                        !heals.contains(&Fault::Cure(*part, None))
+                    }
+                    StepKind::Heal { fault, .. } => !heals.contains(fault),
+                    _ => false,
+                };
             let is_awaited = match step.wait().and_then(|wait| wait.event.as_ref()) {
                 Some(Event::Admin) => kept.iter().any(|step| step.admin_action().is_some()),
-                Some(Event::Membership) => {
-                    kept.iter().any(|step| step.step.fault.is_reconfiguration())
-                }
+                Some(Event::Membership) => kept.iter().any(|step| step.is_reconfiguration()),
                 _ => true,
             };
             if let Some((earlier, later)) =
@@ -271,44 +251,44 @@ impl Timeline {
             {
                 kept.pop();
                 kept.push(step::wait(None, earlier + later));
-            } else if is_awaited && (!is_heal || heals.contains(heal)) {
+            } else if is_awaited && !heals_nothing {
                 kept.push(step);
             }
         }
-        let spacing = self.spacing.filter(|_| kept.iter().any(|step| step.crash_point().is_some()));
-        let cycle = self.cycle.filter(|_| kept.len() == self.steps.len());
-        let (lists_points, timeline) = (self.lists_points, Timeline::new(self.seed, kept));
-        Timeline { spacing, cycle, lists_points, ..timeline }
-            .with_settings_of(self)
-            .with_length(self.length)
+        let has_crash_point = kept.iter().any(|step| step.crash_point().is_some());
+        let cycle = self.cycle.filter(|_| kept.len() == self.schedule.steps.len());
+        let mut timeline = Timeline { cycle, ..Timeline::new(self.schedule.seed, kept) };
+        let settings = self.schedule.settings;
+        timeline.schedule.settings =
+            Settings { spacing: settings.spacing.filter(|_| has_crash_point), ..settings };
+        timeline.with_settings_of(self).with_length(self.length)
     }
 
     /// Returns the timeline with the node names of `other`, and those of its settings that still apply.
-    pub(super) fn with_settings_of(self, other: &Timeline) -> Self {
-        Timeline {
-            names: other.names.clone(),
-            tracks_first_start: other.tracks_first_start && self.has_power_loss(),
-            allows_async_io: other.allows_async_io && self.has_tracing(),
-            ..self
-        }
+    pub(super) fn with_settings_of(mut self, other: &Timeline) -> Self {
+        let Settings { tracks_first_start, allows_async_io, .. } = other.schedule.settings;
+        self.schedule.names.clone_from(&other.schedule.names);
+        self.schedule.settings.tracks_first_start = tracks_first_start && self.has_power_loss();
+        self.schedule.settings.allows_async_io = allows_async_io && self.has_tracing();
+        self
     }
 
     /// Returns the number of steps that remain without the last `left`. A timeline of cycles keeps whole
     /// ones, and enough of them to be a repetition.
     pub(super) fn steps_before_last(&self, left: usize) -> usize {
-        let begun = self.steps.len().saturating_sub(left);
+        let begun = self.schedule.steps.len().saturating_sub(left);
         let whole =
             self.cycle.map_or(begun, |cycle| begun.div_ceil(cycle).max(2).saturating_mul(cycle));
-        whole.min(self.steps.len())
+        whole.min(self.schedule.steps.len())
     }
 
     /// Returns whether the run traces its nodes for crash points.
     pub(super) fn has_tracing(&self) -> bool {
-        self.lists_points || self.targeted_crash_points().next().is_some()
+        self.schedule.settings.lists_crash_points || self.targeted_crash_points().next().is_some()
     }
 
     pub(super) fn has_sequence(&self) -> bool {
-        self.steps.last().is_some_and(|step| step.follows)
+        self.schedule.steps.last().is_some_and(|step| step.is_in_sequence())
     }
 
     /// Returns the kinds of fault in the timeline, as findings and known issues name them.
@@ -319,19 +299,19 @@ impl Timeline {
             verbs.insert((step.verb(), step.admin_action().map(str::to_owned)))
                 || step.verb() == "inject"
         };
-        self.steps.iter().filter(is_new).filter_map(Step::kind).collect()
+        self.schedule.steps.iter().filter(is_new).filter_map(Step::fault_kind).collect()
     }
 
     pub(super) fn targeted_crash_points(&self) -> impl Iterator<Item = &CrashPoint> {
-        self.steps.iter().filter_map(|step| Some(&step.crash_point()?.point))
+        self.schedule.steps.iter().filter_map(|step| Some(&step.crash_point()?.point))
     }
 
     pub(super) fn crashes_during_first_start(&self) -> bool {
-        self.steps.iter().filter_map(Step::crash_point).any(|it| it.is_first_start)
+        self.schedule.steps.iter().filter_map(Step::crash_point).any(|it| it.is_first_start)
     }
 
     pub(super) fn has_power_loss(&self) -> bool {
-        self.steps.iter().any(|step| step.verb() == POWER_LOSS)
+        self.schedule.steps.iter().any(|step| step.verb() == POWER_LOSS)
     }
 }
 
@@ -364,7 +344,7 @@ mod tests {
             let mut timeline = Timeline::of(&plan);
             timeline.follow(&serde_json::from_value(coverage).unwrap());
             let steps =
-                timeline.steps.iter().map(|it| (it.at() / 1_000, it.step.fault.to_string()));
+                timeline.schedule.steps.iter().map(|it| (it.start() / 1_000, it.kind.to_string()));
             let (kill, pause) = (format!("kill {target}"), format!("pause {target}"));
             assert_eq!(
                 Vec::from_iter(steps),

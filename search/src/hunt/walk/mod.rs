@@ -18,16 +18,18 @@ use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 use rashomon_harness::internal::system::variation::log_uniform;
-use rashomon_nemesis::internal::language::directive::Directive;
+use rashomon_nemesis::Jump;
 use rashomon_nemesis::internal::language::fault::{Fault, Partition};
 use rashomon_nemesis::internal::language::nodes::{NodeSet, Pick};
 use rashomon_nemesis::internal::language::role::Role;
+use rashomon_nemesis::internal::language::schedule::step::Step;
+use rashomon_nemesis::internal::language::schedule::step::StepKind;
 use rashomon_nemesis::internal::language::wait::Event;
 use rashomon_nemesis::{LinkFault, NodeFault, Part, Percent, Rate};
 
 use super::generate::round;
 use super::search_space::store_config::StoreConfig;
-use super::timeline::step::{self, Step, StepExt, millis};
+use super::timeline::step::{self, StepExt, millis};
 use style::{Pause, Style, Target};
 
 /// Maximum number of steps in a walk.
@@ -36,10 +38,12 @@ const STEPS_MAX: usize = 1_000;
 /// Returns whether `step` keeps nodes from taking part in a quorum.
 pub(super) fn takes_out_of_service(step: &Step) -> bool {
     matches!(
-        step.step.fault,
-        Fault::Shutdown(..)
-            | Fault::Node(NodeFault::Pause, _)
-            | Fault::Link(LinkFault::Cut | LinkFault::Hold, _)
+        step.fault(),
+        Some(
+            Fault::Shutdown(..)
+                | Fault::Node(NodeFault::Pause, _)
+                | Fault::Link(LinkFault::Cut | LinkFault::Hold, _)
+        )
     )
 }
 
@@ -174,10 +178,10 @@ impl<'a> Walk<'a> {
         let State { down, paused, cut_off, has_link_faults, parts, .. } = &self.state;
         let mut heals = vec![
             (Fault::Restart(None), 4 * down),
-            (Fault::Cure(Part::Process), 4 * paused),
+            (Fault::Cure(Part::Process, None), 4 * paused),
             (Fault::Heal, 4 * cut_off + u16::from(*has_link_faults)),
         ];
-        heals.extend(parts.iter().map(|part| (Fault::Cure(*part), 1)));
+        heals.extend(parts.iter().map(|part| (Fault::Cure(*part, None), 1)));
         heals
     }
 
@@ -195,11 +199,11 @@ impl<'a> Walk<'a> {
     }
 
     /// Appends the healing step `fault`. It acts only on `one`, if several nodes are down or paused.
-    fn heal_nodes(&mut self, fault: Fault, one: Option<&Pick>) {
+    fn heal_nodes(&mut self, mut fault: Fault, one: Option<&Pick>) {
         // Only a shutdown has an effect if it is healed at once.
         let is_fleeting = |it: &Step| {
-            let is_healed = it.step.fault.healing_step().as_ref() == Some(&fault);
-            is_healed && it.directive.is_none() && !matches!(fault, Fault::Restart(_))
+            let is_healed = it.healing_step().as_ref() == Some(&fault);
+            is_healed && !it.is_directive() && !matches!(fault, Fault::Restart(_))
         };
         if self.steps.last().is_some_and(is_fleeting) {
             let time = self.random_time(20, self.target.election_time);
@@ -207,48 +211,47 @@ impl<'a> Walk<'a> {
             self.steps.push(step::wait(None, time));
         }
         let (was_stuck, state) = (self.redundancy() < 0, &mut self.state);
-        let mut step = Step::then(fault);
-        match (&mut step.step.fault, one) {
+        match (&mut fault, one) {
             (Fault::Restart(nodes), Some(one)) if state.down > 1 => {
                 (*nodes, state.down, state.victims) =
                     (Some((*one).into()), state.down - 1, (1, false));
             }
             (Fault::Restart(_), _) => state.victims = (std::mem::take(&mut state.down), false),
-            (Fault::Cure(Part::Process), Some(one)) if state.paused > 1 => {
-                (step.nodes, state.paused) = (Some((*one).into()), state.paused - 1);
+            (Fault::Cure(Part::Process, nodes), Some(one)) if state.paused > 1 => {
+                (*nodes, state.paused) = (Some((*one).into()), state.paused - 1);
             }
-            (Fault::Cure(part), _) => {
+            (Fault::Cure(part, _), _) => {
                 state.parts.remove(part);
                 state.paused *= u16::from(*part != Part::Process);
                 // A node stops if its disk fails.
                 if *part == Part::Disk {
-                    self.steps.push(step);
-                    (step, state.down) = (Step::then(Fault::Restart(None)), 0);
+                    self.steps.push(Step::then(fault));
+                    (fault, state.down) = (Fault::Restart(None), 0);
                 }
             }
             _ => (state.cut_off, state.has_link_faults) = (0, false),
         }
         state.lacks_leader |= was_stuck;
-        state.is_starting |= was_stuck && matches!(step.step.fault, Fault::Restart(_));
+        state.is_starting |= was_stuck && matches!(fault, Fault::Restart(_));
         state.has_returned = true;
-        self.steps.push(step);
+        self.steps.push(Step::then(fault));
     }
 
     /// Injects a fault or starts an admin action, of this `kind` or of one of the run's kinds.
     fn inject(&mut self, kind: Option<Step>) {
         let any = self.style.kinds.choose_weighted(self.rng, |it| it.1).expect("there are kinds");
         let mut step = kind.unwrap_or_else(|| any.0.clone());
-        if let Fault::File(..) = step.step.fault {
+        if let Some(Fault::File(..)) = step.fault() {
             return self.damage_files(step);
         }
-        let is_single = step.step.fault.is_reconfiguration() || step.admin_action().is_some();
-        let is_link = matches!(step.step.fault, Fault::Link(..));
+        let is_single = step.is_reconfiguration() || step.admin_action().is_some();
+        let is_link = matches!(step.fault(), Some(Fault::Link(..)));
         let target = self.choose_target(|it, count| match is_single {
             true => count == 1,
             false => !is_link || it != Target::Everyone,
         });
         self.aim(&mut step, &target.nodes());
-        let is_brief = matches!(step.step.fault, Fault::Shutdown(..))
+        let is_brief = matches!(step.fault(), Some(Fault::Shutdown(..)))
             && self.rng.random_bool(self.style.brevity);
         let down = self.state.down;
         if is_brief {
@@ -278,19 +281,23 @@ impl<'a> Walk<'a> {
 
     /// Makes `step` act on `nodes`, and chooses its parameters.
     fn aim(&mut self, step: &mut Step, nodes: &NodeSet) {
-        match (&mut step.directive, &mut step.step.fault) {
-            (Some(Directive::Admin { nodes: own, .. }), _) => own.clone_from(nodes),
-            (Some(Directive::Inject { nodes: own, lasts, .. }), _) => {
+        match &mut step.kind {
+            StepKind::Admin { nodes: own, .. } => own.clone_from(nodes),
+            StepKind::Custom { nodes: own, .. } => {
+                own.clone_from(nodes);
                 let time = self.random_time(50, 2 * self.target.election_time);
-                (*own, *lasts) = (nodes.clone(), Some(Duration::from_millis(time)));
+                step.lasts = Some(Duration::from_millis(time));
             }
-            (_, Fault::Link(fault, links)) => {
+            StepKind::Fault(Fault::Link(fault, links)) => {
                 (*fault, *links) = (self.vary_link_fault(*fault), self.choose_links(nodes.clone()));
             }
-            (_, Fault::Node(fault, own)) => {
+            StepKind::Fault(Fault::Node(fault, own)) => {
                 (*fault, *own) = (self.vary_node_fault(*fault), nodes.clone());
             }
-            (_, fault) => fault.sets_mut().into_iter().for_each(|own| own.clone_from(nodes)),
+            StepKind::Fault(fault) | StepKind::Heal { fault, .. } => {
+                fault.sets_mut().into_iter().for_each(|own| own.clone_from(nodes));
+            }
+            StepKind::Wait(_) | StepKind::CrashPoint(_) => {}
         }
     }
 
@@ -322,10 +329,12 @@ impl<'a> Walk<'a> {
         match fault {
             NodeFault::SlowCpu(_) => NodeFault::SlowCpu(self.random_percent(3, 60)),
             NodeFault::ClockJump(_) if self.rng.random() => {
-                NodeFault::ClockJump(self.random_duration(1_000_000))
+                NodeFault::ClockJump(Jump::ahead(self.random_duration(1_000_000)))
             }
             // A timer on a clock that has jumped back must still expire during the recovery.
-            NodeFault::ClockJump(_) => NodeFault::jump_back(self.random_duration(5_000)),
+            NodeFault::ClockJump(_) => {
+                NodeFault::ClockJump(Jump::back(self.random_duration(5_000)))
+            }
             NodeFault::ClockDrift(_) => NodeFault::ClockDrift(self.random_percent(10, 500)),
             NodeFault::ClockStrobe(_) => {
                 NodeFault::ClockStrobe(self.random_duration(self.target.election_time))
@@ -342,14 +351,14 @@ impl<'a> Walk<'a> {
         let (count, nodes, state) =
             (self.count(target), self.target.exposed_count(), &mut self.state);
         let newly_out = count.min(nodes.saturating_sub(state.out_of_service()));
-        let is_shutdown = matches!(step.step.fault, Fault::Shutdown(..));
-        match &step.step.fault {
-            Fault::Shutdown(..) => state.down = (state.down + count).min(nodes),
-            Fault::Node(NodeFault::Pause, _) => {
+        let is_shutdown = matches!(step.fault(), Some(Fault::Shutdown(..)));
+        match step.fault() {
+            Some(Fault::Shutdown(..)) => state.down = (state.down + count).min(nodes),
+            Some(Fault::Node(NodeFault::Pause, _)) => {
                 state.paused += newly_out.max(u16::from(state.paused == 0));
             }
-            Fault::Node(fault, _) => _ = state.parts.insert(fault.part()),
-            Fault::Link(..) => {
+            Some(Fault::Node(fault, _)) => _ = state.parts.insert(fault.part()),
+            Some(Fault::Link(..)) => {
                 state.has_link_faults = true;
                 if takes_out_of_service(&step) {
                     state.cut_off += count.min(nodes.saturating_sub(count)).min(newly_out);
@@ -357,7 +366,7 @@ impl<'a> Walk<'a> {
             }
             _ => {}
         }
-        let displaces = takes_out_of_service(&step) || step.step.fault.is_reconfiguration();
+        let displaces = takes_out_of_service(&step) || step.is_reconfiguration();
         state.lacks_leader |= displaces && target.has_leader() || step.verb() == "transfer";
         (state.victims, state.has_returned) = ((count, is_shutdown), false);
         self.steps.push(step);
@@ -378,7 +387,7 @@ impl<'a> Walk<'a> {
 
     /// Shuts down the node with the faulty disk and returns it, if the run has a kind of shutdown.
     fn shut_down_damaged_node(&mut self) -> Option<NodeSet> {
-        let is_shutdown = |it: &&(Step, f64)| matches!(it.0.step.fault, Fault::Shutdown(..));
+        let is_shutdown = |it: &&(Step, f64)| matches!(it.0.fault(), Some(Fault::Shutdown(..)));
         let mut shutdown = self.style.kinds.iter().find(is_shutdown)?.0.clone();
         let node = NodeSet::nodes([self.style.damaged_node]);
         self.aim(&mut shutdown, &node);

@@ -10,10 +10,10 @@ use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 use rashomon_harness::internal::system::variation::log_uniform;
 use rashomon_harness::system::Profile;
-use rashomon_nemesis::internal::language::directive::Directive;
 use rashomon_nemesis::internal::language::fault::Fault;
 use rashomon_nemesis::internal::language::nodes::Pick;
-use rashomon_nemesis::internal::language::schedule::line::ScheduleLine;
+use rashomon_nemesis::internal::language::schedule::step::Step;
+use rashomon_nemesis::internal::language::schedule::step::StepKind;
 use rashomon_nemesis::internal::language::wait::Event;
 use rashomon_nemesis::{FaultKind, FaultKinds, LinkFault, NodeFault, Shutdown};
 
@@ -21,7 +21,8 @@ use super::{Walk, takes_out_of_service};
 use crate::hunt::generate::round;
 use crate::hunt::search_space::store_config::StoreConfig;
 use crate::hunt::timeline::step;
-use crate::hunt::timeline::step::{Step, millis};
+use crate::hunt::timeline::step::StepExt;
+use crate::hunt::timeline::step::millis;
 
 /// The range of the least time that one walk takes.
 const WALK_LENGTHS: RangeInclusive<u64> = 200..=1_500;
@@ -61,7 +62,7 @@ pub struct SimulatedRun<'a> {
 
 impl SimulatedRun<'_> {
     /// Returns a sequence with enough steps for the whole run.
-    pub fn walks(&self, rng: &mut ChaCha8Rng) -> Vec<ScheduleLine> {
+    pub fn walks(&self, rng: &mut ChaCha8Rng) -> Vec<Step> {
         let target = StoreConfig::of_profile(self.profile, self.nodes, self.election_time);
         let offered = self.offered_kinds(&target, rng);
         self.walks_of(&target, &offered, rng)
@@ -96,23 +97,17 @@ impl SimulatedRun<'_> {
 
     /// Like [`Self::walks`], for a Rust library with these `admin_actions`. Some faults last until a
     /// healthy majority has served or missed its deadline.
-    pub fn library_walks(
-        &self,
-        admin_actions: Vec<String>,
-        rng: &mut ChaCha8Rng,
-    ) -> Vec<ScheduleLine> {
+    pub fn library_walks(&self, admin_actions: Vec<String>, rng: &mut ChaCha8Rng) -> Vec<Step> {
         let haste = if rng.random_bool(HASTE_CHANCE) { HASTE } else { 1 };
         let target = StoreConfig::of_profile(self.profile, self.nodes, self.election_time / haste);
-        let (mut changes, mut offered): (Vec<Step>, Vec<Step>) = self
-            .offered_kinds(&target, rng)
-            .into_iter()
-            .partition(|step| step.step.fault.is_reconfiguration());
+        let (mut changes, mut offered): (Vec<Step>, Vec<Step>) =
+            self.offered_kinds(&target, rng).into_iter().partition(StepExt::is_reconfiguration);
         // A store can transfer its leadership without changing its members.
         let transfer = target.step("transfer");
         changes.retain(|step| Some(step) != transfer);
-        let own = admin_actions.into_iter().map(|action| {
-            vec![Step::then_directive(Directive::Admin { action, nodes: Pick::Leader.into() })]
-        });
+        let own = admin_actions
+            .into_iter()
+            .map(|action| vec![Step::then(StepKind::Admin { action, nodes: Pick::Leader.into() })]);
         let transfers = transfer.cloned().into_iter().collect();
         for actions in [changes, transfers].into_iter().chain(own) {
             if rng.random_bool(ACTION_CHANCE) {
@@ -121,7 +116,7 @@ impl SimulatedRun<'_> {
         }
         let mut steps = Vec::new();
         for step in self.walks_of(&target, &offered, rng) {
-            let heals = step.directive.is_none() && !step.step.fault.is_injection();
+            let heals = matches!(step.kind, StepKind::Heal { .. });
             if heals && rng.random_bool(HOLD_CHANCE) {
                 steps.push(step::wait(Some(Event::Majority), millis(self.time_limit).max(1)));
             }
@@ -132,9 +127,9 @@ impl SimulatedRun<'_> {
 
     /// Returns the kinds of step that the run's walks choose from.
     fn offered_kinds(&self, target: &StoreConfig, rng: &mut ChaCha8Rng) -> Vec<Step> {
-        let possible = target.steps.iter().filter(|step| is_scheduled(&step.step.fault));
+        let possible = target.steps.iter().filter(|step| step.fault().is_some_and(is_scheduled));
         let is_wanted = |step: &&Step| {
-            FaultKind::of(&step.step.fault).is_some_and(|kind| self.kinds.0.contains(&kind))
+            step.fault().and_then(FaultKind::of).is_some_and(|kind| self.kinds.0.contains(&kind))
         };
         let mut offered = Vec::from_iter(possible.clone().filter(is_wanted).cloned());
         add_outage_if_missing(&mut offered, possible, rng);
@@ -156,9 +151,9 @@ fn is_scheduled(fault: &Fault) -> bool {
 
 /// Returns a random subset of `offered` for one walk.
 fn choose_kinds(offered: &[Step], rng: &mut ChaCha8Rng) -> Vec<Step> {
-    let chance = |step: &Step| match &step.step.fault {
+    let chance = |step: &Step| match step.fault() {
         _ if takes_out_of_service(step) => 0.6,
-        fault if fault.is_reconfiguration() => 0.5,
+        Some(fault) if fault.is_reconfiguration() => 0.5,
         _ => 0.35,
     };
     let mut kinds = offered.to_vec();
@@ -221,7 +216,7 @@ mod tests {
         let of_seed = |seed| {
             let own = own.iter().map(ToString::to_string).collect();
             let steps = run.library_walks(own, &mut ChaCha8Rng::seed_from_u64(seed));
-            steps.iter().filter_map(StepExt::kind).filter(|kind| kind != "kill").collect()
+            steps.iter().filter_map(StepExt::fault_kind).filter(|kind| kind != "kill").collect()
         };
         (1..=60).map(of_seed).collect()
     }

@@ -11,10 +11,10 @@ use rashomon_nemesis::Node;
 use rashomon_nemesis::internal::language::fault::Fault;
 use rashomon_nemesis::internal::language::nodes::{NodeSet, Pick};
 use rashomon_nemesis::internal::language::role::Role;
+use rashomon_nemesis::internal::language::schedule::step::Step;
 
 use super::takes_out_of_service;
 use crate::hunt::search_space::store_config::StoreConfig;
-use crate::hunt::timeline::step::Step;
 
 /// The nodes that a move acts on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -132,9 +132,9 @@ impl Style {
             (Pause::Writes, 4.0),
             (Pause::Answer, 1.0),
         ];
-        let weight = |step: &Step| match step.step.fault {
+        let weight = |step: &Step| match step.fault() {
             _ if takes_out_of_service(step) => 6.0,
-            Fault::File(..) => 1.0,
+            Some(Fault::File(..)) => 1.0,
             _ => 2.0,
         };
         let kinds = Vec::from_iter(kinds.iter().map(|step| (step.clone(), weight(step))));

@@ -89,12 +89,12 @@ impl<R: Replica, W> World<R, W> {
                 self.queue.push(now, Event::Throttle { node: id, generation });
             }
             NodeFault::Squeeze => node.faults.out_of_memory = true,
-            NodeFault::ClockJump(by) => match (fault.backward_jump(), &mut node.running) {
-                (Some(back), Some(running)) => {
-                    node.faults.wall_clock_lag += back;
+            NodeFault::ClockJump(jump) => match &mut node.running {
+                Some(running) if jump.is_backward() => {
+                    node.faults.wall_clock_lag += jump.size();
                     running.core.set_wall_clock_lag(node.faults.wall_clock_lag);
                 }
-                _ => node.clock.jump(now, ns(by)),
+                _ => node.clock.jump(now, ns(jump.size())),
             },
             NodeFault::ClockDrift(clock_rate) => {
                 (node.faults.clock_rate, node.faults.strobe) = (clock_rate, None);

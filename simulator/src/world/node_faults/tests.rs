@@ -1,5 +1,6 @@
 //! Tests that a node fault has the same effect whichever other fault is active on the node.
 
+use rashomon_nemesis::Jump;
 use rashomon_nemesis::{Node, NodeFault, Percent};
 use rashomon_stores::internal::single::{Options, Single};
 
@@ -17,7 +18,7 @@ fn faults() -> Vec<NodeFault> {
         NodeFault::SlowCpu(percent(10)),
         NodeFault::SlowCpu(percent(50)),
         NodeFault::Squeeze,
-        NodeFault::ClockJump(ms(300)),
+        NodeFault::ClockJump(Jump::ahead(ms(300))),
         NodeFault::ClockDrift(percent(150)),
         NodeFault::ClockStrobe(ms(20)),
         NodeFault::ClockStrobe(ms(270)),

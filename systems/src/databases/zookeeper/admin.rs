@@ -6,7 +6,7 @@ use rashomon_harness::internal::client::{Endpoint, Endpoints, unknown_action};
 use rashomon_harness::internal::run_files::transcript;
 use rashomon_harness::plan::Plan;
 use rashomon_nemesis::FaultPlan;
-use rashomon_nemesis::internal::language::directive::Directive;
+use rashomon_nemesis::internal::language::schedule::step::StepKind;
 use tokio::sync::OnceCell;
 use zookeeper_client::{
     Acl, Acls, AddWatchMode, AuthId, Client, CreateMode, EnsembleUpdate, Error, Permission,
@@ -24,8 +24,12 @@ const SCRATCH_TREE: &str = "scratch-tree";
 pub(super) fn settings(plan: &Plan) -> &'static str {
     let FaultPlan::Given(schedule) = &plan.faults else { return "" };
     let reconfigures =
-        |it: &Directive| matches!(it, Directive::Admin { action, .. } if action == RECONFIGURE);
-    if schedule.directives().any(reconfigures) { "reconfigEnabled=true\nskipACL=yes\n" } else { "" }
+        |it: &StepKind| matches!(it, StepKind::Admin { action, .. } if action == RECONFIGURE);
+    if schedule.steps().iter().any(|step| reconfigures(&step.kind)) {
+        "reconfigEnabled=true\nskipACL=yes\n"
+    } else {
+        ""
+    }
 }
 
 /// Performs the admin action `action`, which must be one of [`ADMIN_ACTIONS`], at the server `at`.

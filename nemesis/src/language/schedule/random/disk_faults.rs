@@ -5,9 +5,9 @@ use std::fmt;
 use crate::language::fault::Fault;
 use crate::language::fault::node_fault::NodeFault;
 use crate::language::fault::shutdown::Shutdown;
-use crate::language::schedule::Step;
 use crate::language::schedule::random::generate::FaultKind;
 use crate::language::schedule::random::step_order::FaultSteps;
+use crate::language::schedule::step::Step;
 use crate::language::syntax::{Cursor, ParseError};
 
 /// The faults that the kind `disk` is limited to.
@@ -21,14 +21,14 @@ impl DiskFaults {
     /// Replaces a random disk `fault` by one of these, with the same times and nodes.
     pub(crate) fn limit(self, fault: FaultSteps) -> FaultSteps {
         let [.., last_injection, healing] = &*fault.steps else { return fault };
-        if healing.fault != FaultKind::Disk.healing_step() {
+        if healing.fault() != Some(&FaultKind::Disk.healing_step()) {
             return fault;
         }
         let is_failure = matches!(
-            last_injection.fault,
-            Fault::Node(NodeFault::FullDisk | NodeFault::FsyncFailure, _)
+            last_injection.fault(),
+            Some(Fault::Node(NodeFault::FullDisk | NodeFault::FsyncFailure, _))
         );
-        let nodes = fault.steps.iter().rev().find_map(|step| match &step.fault {
+        let nodes = fault.steps.iter().rev().find_map(|step| match step.fault()? {
             Fault::Node(_, nodes) | Fault::Shutdown(_, nodes) => Some(nodes.clone()),
             _ => None,
         });

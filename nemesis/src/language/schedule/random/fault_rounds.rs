@@ -12,9 +12,10 @@ use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
+use crate::language::schedule::Schedule;
 use crate::language::schedule::random::generate::{FaultKinds, FaultPicker};
 use crate::language::schedule::random::step_order::{FaultSteps, in_time_order};
-use crate::language::schedule::{Schedule, Step};
+use crate::language::schedule::step::Step;
 
 /// Time before the first fault, for electing a leader and writing some data.
 const WARM_UP_TIME: Duration = Duration::from_millis(1200);

@@ -14,6 +14,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use crate::language::fault::link_fault::{LinkFault, Rate};
+use crate::language::fault::node_fault::Jump;
 use crate::language::fault::node_fault::{NodeFault, Part, Percent};
 use crate::language::fault::shutdown::Shutdown;
 use crate::language::fault::{Fault, Partition};
@@ -131,9 +132,9 @@ impl FaultKind {
         match self {
             FaultKind::Partition | FaultKind::Link => Fault::Heal,
             FaultKind::Kill | FaultKind::Restart => Fault::Restart(None),
-            FaultKind::Pause | FaultKind::Cpu => Fault::Cure(Part::Process),
-            FaultKind::Clock => Fault::Cure(Part::Clock),
-            FaultKind::Disk => Fault::Cure(Part::Disk),
+            FaultKind::Pause | FaultKind::Cpu => Fault::Cure(Part::Process, None),
+            FaultKind::Clock => Fault::Cure(Part::Clock, None),
+            FaultKind::Disk => Fault::Cure(Part::Disk, None),
             FaultKind::Membership => Fault::Add(None),
         }
     }
@@ -212,8 +213,8 @@ impl FaultKind {
                 Fault::Node(clock_drift(400), Pick::Random(1).into()),
                 Fault::Node(clock_drift(50), Pick::Minority.into()),
                 Fault::Node(NodeFault::ClockStrobe(STROBE_PERIOD), Pick::Leader.into()),
-                Fault::Node(NodeFault::ClockJump(CLOCK_JUMP), Pick::Random(1).into()),
-                Fault::Node(NodeFault::ClockJump(CLOCK_JUMP), Pick::Everyone.into()),
+                Fault::Node(NodeFault::ClockJump(Jump::ahead(CLOCK_JUMP)), Pick::Random(1).into()),
+                Fault::Node(NodeFault::ClockJump(Jump::ahead(CLOCK_JUMP)), Pick::Everyone.into()),
             ],
             FaultKind::Disk => vec![
                 Fault::Node(SLOW_DISK, Pick::Minority.into()),
@@ -434,7 +435,8 @@ impl FaultPicker {
     pub(crate) fn pick_next(&mut self, nodes: u16, rng: &mut ChaCha8Rng) -> FaultSequence {
         let mut others = self.kind.other_fault_sequences(nodes, rng);
         if self.jumps_back {
-            let jump = |pick: Pick| Fault::Node(NodeFault::jump_back(CLOCK_JUMP), pick.into());
+            let jump =
+                |pick: Pick| Fault::Node(NodeFault::ClockJump(Jump::back(CLOCK_JUMP)), pick.into());
             others.extend(
                 [Pick::Leader, Pick::Random(1), Pick::Everyone].map(jump).map(single_step_sequence),
             );

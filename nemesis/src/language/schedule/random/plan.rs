@@ -9,7 +9,6 @@ use std::time::Duration;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::language::directive::Directive;
 use crate::language::fault::Fault;
 use crate::language::fault::node_fault::NodeFault;
 use crate::language::fault::shutdown::Shutdown;
@@ -17,7 +16,8 @@ use crate::language::schedule::random::fault_rounds::FaultRounds;
 use crate::language::schedule::random::generate::{FaultKind, FaultKinds};
 use crate::language::schedule::random::step_order::{FaultSteps, TimeOrderedSteps, in_time_order};
 use crate::language::schedule::random::swarm::{Mixture, SwarmFaultGenerator};
-use crate::language::schedule::{Schedule, Scope, Step, rng_of_step};
+use crate::language::schedule::step::Step;
+use crate::language::schedule::{Schedule, rng_of_step};
 use crate::language::syntax::TextDuration;
 
 /// The faults of a run and their timing.
@@ -85,24 +85,9 @@ impl FaultPlan {
         }
     }
 
-    /// Returns the subset of active faults that step `number` heals, if the step is limited to
-    /// some.
-    pub fn scope(&self, number: usize) -> Option<&Scope> {
-        match self {
-            FaultPlan::Drawn { .. } => None,
-            FaultPlan::Given(schedule) => schedule.scope(number),
-        }
-    }
-
-    /// Returns the crash point or administrative action of the step with this number, if it has
-    /// one.
-    pub fn directive(&self, number: usize) -> Option<&Directive> {
-        self.explicit_schedule()?.directive(number)
-    }
-
-    /// Returns the text of the step with this number, if the plan is an explicit schedule.
-    pub fn step_text(&self, number: usize) -> Option<String> {
-        self.explicit_schedule()?.step_text(number)
+    /// Returns the step with this number, if the plan is an explicit schedule.
+    pub fn step(&self, number: usize) -> Option<&Step> {
+        self.explicit_schedule()?.steps().get(number)
     }
 
     /// Returns the schedule, unless the faults are random.
@@ -135,7 +120,7 @@ impl FaultPlan {
                 if let Some(faults) = schedule.random_faults() {
                     return faults.kinds().clone();
                 }
-                let kinds = schedule.steps().iter().filter_map(|step| FaultKind::of(&step.fault));
+                let kinds = schedule.faults().filter_map(FaultKind::of);
                 FaultKinds(
                     kinds.chain(schedule.fails_disk_calls().then_some(FaultKind::Disk)).collect(),
                 )
@@ -149,14 +134,13 @@ impl FaultPlan {
         let Some(schedule) = self.explicit_schedule() else {
             return self.disk_faults().is_some_and(|disk| disk.fills_disks);
         };
-        let needs_disk = |step: &Step| {
-            let fault = &step.fault;
+        let needs_disk = |fault: &Fault| {
             matches!(
                 fault,
                 Fault::Shutdown(Shutdown::PowerLoss, _) | Fault::Node(NodeFault::FullDisk, _)
             )
         };
-        schedule.steps().iter().any(needs_disk)
+        schedule.faults().any(needs_disk)
     }
 
     /// Returns `true` if the schedule uses or lists crash points, so that nodes must run under the
@@ -167,38 +151,38 @@ impl FaultPlan {
 
     /// Returns `true` if the schedule has the line `list crash-points`.
     pub fn lists_crash_points(&self) -> bool {
-        self.explicit_schedule().is_some_and(Schedule::lists_crash_points)
+        self.explicit_schedule().is_some_and(|schedule| schedule.settings().lists_crash_points)
     }
 
     /// Returns `true` if the schedule has the line `track first-start`.
     pub fn tracks_first_start(&self) -> bool {
-        self.explicit_schedule().is_some_and(Schedule::tracks_first_start)
+        self.explicit_schedule().is_some_and(|schedule| schedule.settings().tracks_first_start)
     }
 
     /// Returns `true` if the schedule has the line `allow async-io`.
     pub fn allows_async_io(&self) -> bool {
-        self.explicit_schedule().is_some_and(Schedule::allows_async_io)
+        self.explicit_schedule().is_some_and(|schedule| schedule.settings().allows_async_io)
     }
 
     /// Returns the minimum interval between crash points, if the schedule sets one with `space
     /// crash-points by`.
     pub fn spacing(&self) -> Option<Duration> {
-        self.explicit_schedule()?.spacing()
+        Some(self.explicit_schedule()?.settings().spacing?.0)
     }
 
     /// Returns `true` if an explicit schedule contains a power loss, or if random faults cut the
     /// power of external nodes.
     pub fn has_power_loss(&self) -> bool {
         let is_power_loss =
-            |step: &Step| matches!(step.fault, Fault::Shutdown(Shutdown::PowerLoss, _));
-        self.explicit_schedule().is_some_and(|schedule| schedule.steps().iter().any(is_power_loss))
+            |fault: &Fault| matches!(fault, Fault::Shutdown(Shutdown::PowerLoss, _));
+        self.explicit_schedule().is_some_and(|schedule| schedule.faults().any(is_power_loss))
             || self.disk_faults().is_some()
     }
 
     /// Returns `true` if any step adds, removes or retires members.
     pub fn changes_members(&self) -> bool {
         let changes = |(_, step): (usize, Step)| {
-            matches!(step.fault, Fault::Add(_) | Fault::Remove(_) | Fault::Retire(_))
+            matches!(step.fault(), Some(Fault::Add(_) | Fault::Remove(_) | Fault::Retire(_)))
         };
         // Check the fault kinds before scanning the steps, because a plan may have a billion steps.
         // If the kinds include membership changes, the scan finds one within a few hundred steps.

@@ -4,10 +4,9 @@
 //! of their start time, so only the steps of a few overlapping faults are buffered at once, however
 //! long the run is.
 
+use crate::language::schedule::step::Step;
 use std::collections::BTreeMap;
 use std::time::Duration;
-
-use crate::language::schedule::Step;
 
 /// The steps of one fault, in any order. No step of this fault or of any later fault is earlier
 /// than `begins`.

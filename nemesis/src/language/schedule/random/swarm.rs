@@ -13,9 +13,10 @@ use std::time::Duration;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
+use crate::language::schedule::Schedule;
 use crate::language::schedule::random::generate::{FaultKind, FaultKinds, FaultPicker};
 use crate::language::schedule::random::step_order::{FaultSteps, in_time_order};
-use crate::language::schedule::{Schedule, Step};
+use crate::language::schedule::step::Step;
 use crate::language::syntax::{Cursor, ParseError, display_time, impl_from_str_and_serde};
 
 /// The fault kinds, weights and durations of one swarm run. The text form is `kill 3, pause 1; for
@@ -244,7 +245,7 @@ mod tests {
             assert_eq!(schedule.to_string().parse(), Ok(schedule.clone()));
             let steps = schedule.steps();
             assert!(!steps.is_empty() && steps.iter().all(|step| step.at <= run), "{schedule}");
-            let kinds_used = steps.iter().filter_map(|step| FaultKind::of(&step.fault));
+            let kinds_used = steps.iter().filter_map(|step| step.fault().and_then(FaultKind::of));
             // `FaultKind::Restart` includes crash loops, so it can also produce `kill` steps.
             let has_crash_loops = mixture.weights.contains_key(&FaultKind::Restart);
             let is_expected = |kind: &FaultKind| {
@@ -262,8 +263,8 @@ mod tests {
             "partition 8, kill 1; for 0.15s, calm 0.15s".parse().expect("a valid mixture");
         let schedule = mixture.schedule(5, Duration::from_secs(600), 5);
         let count = |kind| {
-            let injections = schedule.steps().iter().filter(|step| step.fault.is_injection());
-            injections.filter(|step| FaultKind::of(&step.fault) == Some(kind)).count()
+            let injections = schedule.steps().iter().filter(|step| step.is_injection());
+            injections.filter(|step| step.fault().and_then(FaultKind::of) == Some(kind)).count()
         };
         let (cuts, kills) = (count(FaultKind::Partition), count(FaultKind::Kill));
         assert!(kills > 50 && cuts > 5 * kills && cuts < 12 * kills, "{cuts} and {kills}");

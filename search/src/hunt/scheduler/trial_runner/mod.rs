@@ -73,8 +73,8 @@ impl TrialRunner<'_> {
                 self.executor.simulate(self.cell, &plan, &mut review)
             }
             Ok((system, plan)) => {
-                if trial.timeline.names.is_empty() {
-                    trial.timeline.names = system.properties().node_names;
+                if trial.timeline.schedule.names.is_empty() {
+                    trial.timeline.schedule.names = system.properties().node_names;
                 }
                 let record =
                     self.run_live(&trial, (&*system, &plan), early_end, (&mut outcome, &mut seen))?;

@@ -88,7 +88,7 @@ impl Space {
         let Trial { setup, timeline, .. } = trial;
         let has_disk_faults = self.targets.iter().any(|it| it.has_disk_faults());
         let is_traced = timeline.has_tracing() || timeline.has_power_loss() && !has_disk_faults;
-        let tracing = match timeline.allows_async_io {
+        let tracing = match timeline.schedule.settings.allows_async_io {
             true => Condition::TracingWithAsyncIo,
             false => Condition::Tracing,
         };

@@ -135,7 +135,7 @@ fn without_tracing_only_the_faults_that_need_it_are_lost() {
     for (has_disk_faults, lost) in [(false, &["fail", "power-loss"][..]), (true, &["fail"])] {
         let space = space(has_disk_faults);
         let is_traced = |Trial { timeline, .. }: &Trial| {
-            timeline.lists_points
+            timeline.schedule.settings.lists_crash_points
                 || timeline.targeted_crash_points().next().is_some()
                 || timeline.has_power_loss() && !has_disk_faults
         };
@@ -148,7 +148,8 @@ fn without_tracing_only_the_faults_that_need_it_are_lost() {
 fn a_store_that_needs_asynchronous_io_loses_only_simulated_power_losses() {
     let space = space(false);
     let is_refused = |Trial { timeline, .. }: &Trial| {
-        timeline.has_tracing() && !timeline.allows_async_io || timeline.has_power_loss()
+        timeline.has_tracing() && !timeline.schedule.settings.allows_async_io
+            || timeline.has_power_loss()
     };
     let narrowed = hunt(&space, is_refused).0.space;
     assert_eq!(Vec::from_iter(space.choices().without(&narrowed.choices()).faults), ["power-loss"]);
