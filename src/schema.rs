@@ -4,7 +4,8 @@
 
 use clap::{Arg, ArgAction};
 use rashomon_checker::internal::history::event::Event;
-use rashomon_harness::internal::plan::file::PlanFile;
+use rashomon_harness::internal::migrate::FormatNumber;
+use rashomon_harness::plan::Plan;
 use rashomon_harness::results::Results;
 use rashomon_search::campaign::summary::Summary;
 use rashomon_search::comparison::Comparison;
@@ -28,11 +29,7 @@ pub fn all() -> Vec<(&'static str, Value)> {
             "scenario file",
             remove_null_types(draft7_generator().into_root_schema_for::<Scenario>()),
         ),
-        (
-            "plan",
-            "plan.toml",
-            remove_null_types(output_file_schema::<PlanFile>(draft7_generator())),
-        ),
+        ("plan", "plan.toml", remove_null_types(plan_file_schema())),
         ("results", "results.json", output_file_schema::<Results>(draft7_generator())),
         ("history", "history.jsonl line", output_file_schema::<Event>(history)),
         ("comparison", "comparison.json", output_file_schema::<Comparison>(comparison)),
@@ -49,6 +46,16 @@ pub fn all() -> Vec<(&'static str, Value)> {
 /// Returns a generator for JSON Schema draft 7, the version that editors support best.
 fn draft7_generator() -> SchemaGenerator {
     SchemaSettings::draft07().into_generator()
+}
+
+/// Returns the schema of `plan.toml`, which is a plan with a format number.
+fn plan_file_schema() -> Schema {
+    let mut schema = output_file_schema::<Plan>(draft7_generator());
+    let number = json!({ "description": "The number of the file's format.", "type": "integer", "minimum": 0 });
+    if let Some(properties) = schema.get_mut("properties") {
+        properties[FormatNumber::KEY] = number;
+    }
+    schema
 }
 
 /// Returns the schema of a file that Rashomon writes. It allows unknown fields, because a later

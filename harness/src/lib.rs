@@ -5,7 +5,7 @@
 //!
 //! use rashomon_checker::VerdictKind;
 //! use rashomon_harness::plan::Plan;
-//! use rashomon_harness::internal::coordinator::{Runner, run_dir::RunDir};
+//! use rashomon_harness::run::{Runner, run_dir::RunDir};
 //! use rashomon_harness::system::System;
 //!
 //! /// Tests three nodes of `system` for ten seconds, with the seed 1.

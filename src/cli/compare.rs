@@ -350,12 +350,13 @@ fn run_on_real_processes(
         for seed in shared.seeds().take_while(|_| !*stop.borrow()) {
             let name = if shared.runs == 1 { name.clone() } else { format!("{name}-{seed}") };
             let run = |plan: Plan, suffix: &str| {
+                let unstated_clocks = store.0.properties().has_unstated_clocks;
+                let plan = Plan { unstated_clocks, ..plan };
                 let directory = RunDir::open(place.join(name.clone() + suffix));
                 let runner = Runner::new(&*store.0, &plan)
                     .stop_on(stop.clone())
                     .recovery_timeout(options.plan.recovery.timeout)
                     .with_probe(suffix.is_empty())
-                    .without_majority_rule()
                     .waive(capabilities.comparison_waiver(&plan));
                 let load = if suffix.is_empty() { "" } else { " under contention" };
                 progress.on_run_started(format!("{}{load}, seed {seed}", as_given(&plan.store)));

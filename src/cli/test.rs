@@ -184,6 +184,12 @@ mod tests {
                         client_links,
                         trace_nodes,
                         memory_limit_mib: roam.then_some(500),
+                        recovery_timeout_ms: None,
+                        awaits_failovers: true,
+                        requires_majority: true,
+                        unstated_clocks: false,
+                        fault_targets: Vec::new(),
+                        without_namespaces: false,
                         seed,
                         operations: None,
                         faults,
@@ -206,7 +212,7 @@ mod tests {
             .expect("written");
         let (_, read, _) = crate::cli::again::read_plan(file.path(), None, &mut "runs".into())
             .expect("the plan is accepted");
-        assert_eq!(read.plan, plan);
+        assert_eq!(read, plan);
         let throttled = plan_from_command("rashomon test --store etcd --nemesis cpu");
         assert_eq!(throttled.faults.kinds().to_string(), "cpu");
     }

@@ -22,8 +22,8 @@ use flate2::read::MultiGzDecoder;
 use rashomon_campaign::internal::output::OutputKind;
 use rashomon_checker::internal::common::sort;
 use rashomon_checker::internal::history::loading::rotated::Rotated;
-use rashomon_harness::internal::plan::file::PlanFile;
 use rashomon_harness::internal::run_files::version::Versioned;
+use rashomon_harness::plan::Plan;
 use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_report::internal::summary::home::{Campaign, Entry, Home, State};
@@ -342,7 +342,7 @@ fn unfinished_run_entry(run: &str, directory: &RunDir, at: FileStamp) -> Option<
     let written = UNIX_EPOCH + Duration::from_nanos(at.ns);
     let is_aborted =
         SystemTime::now().duration_since(written).is_ok_and(|since| since > ABORTED_AFTER);
-    PlanFile::read(&directory.plan()).ok().map(|PlanFile { plan, .. }| Entry {
+    Plan::read(&directory.plan()).ok().map(|(plan, _)| Entry {
         run: run.to_owned(),
         at: at.seconds(),
         state: if is_aborted { State::Aborted } else { State::Running },

@@ -8,7 +8,7 @@ use rashomon_campaign::internal::runner::Failure;
 use rashomon_campaign::internal::runner::minimised::{DIRECTORY, describe, replay_command};
 use rashomon_campaign::internal::runner::simulated::MinimisingTask;
 use rashomon_harness::internal::text::text_file;
-use rashomon_search::campaign::minimised::{Minimised, MinimisedRun};
+use rashomon_search::campaign::minimised::MinimisedRun;
 use rashomon_simulator::internal::output::recorded::RecordOptions;
 use rashomon_simulator::internal::scenario::file::ScenarioFile;
 use rashomon_simulator::internal::search::shorten::shorten;
@@ -37,7 +37,7 @@ pub(super) fn minimise(
     run.judged.results.reproduce = replay_command(&file);
     let described = describe(&run.judged.results, &record.cell, &violation);
     let nodes = Some(run.scenario.nodes).filter(|nodes| *nodes != scenario.nodes);
-    let result = Minimised {
+    let result = MinimisedRun {
         cell: record.cell.clone(),
         seed: record.seed,
         violation,
@@ -46,8 +46,11 @@ pub(super) fn minimise(
         operations,
         is_minimal: short.is_minimal,
         command: replay_command(&file),
+        why: described.why,
+        proof: described.proof,
+        nodes,
+        other_symptom: None,
     };
-    let result = MinimisedRun::new(result, &described, nodes);
     let saved =
         save_report(&mut run, task.directory, &(task.name.to_owned() + MinimisedRun::SUFFIX));
     let saved = saved.and_then(|()| Ok(save(&result, &run.scenario, &file, task.directory)?));

@@ -16,7 +16,6 @@ use rashomon_search::campaign::earlier_runs::EarlierRuns;
 use rashomon_search::campaign::log::{Loaded, Log};
 use rashomon_search::campaign::plan::{Plan, Shard};
 use rashomon_search::campaign::summary::Summary;
-use rashomon_search::campaign::triaged::Triaged;
 use rashomon_search::comparison::plan::Mode;
 use rashomon_search::hunt::state::Reproduction;
 use rashomon_search::triage::known::KnownIssues;
@@ -106,7 +105,7 @@ pub struct CampaignResult {
     /// The campaign's log.
     pub stored: Stored,
     /// Its summary, with the violations grouped into kinds.
-    pub triaged: Triaged,
+    pub summary: Summary,
     /// What the repetitions of each violation in virtual time showed, by the name of its run.
     pub repeated: BTreeMap<String, Repeated>,
     /// The result of minimising the first violation in virtual time.
@@ -157,21 +156,21 @@ impl<'a> Campaign<'a> {
             catch_unwind(AssertUnwindSafe(minimise)).ok().flatten()
         });
         let is_interrupted = executor.is_stopped();
-        let mut triaged = stored.triage(Summary::of(plan, shard, &stored.records()), shard);
+        let mut summary = stored.triage(Summary::of(plan, shard, &stored.records()), shard);
         // Unlike a time budget, an interruption does not say that the runs so far are enough.
-        if is_interrupted && triaged.summary.left_out() > 0 {
-            triaged.summary.verdict = triaged.summary.verdict.max(Ending::Unknown);
+        if is_interrupted && summary.left_out() > 0 {
+            summary.verdict = summary.verdict.max(Ending::Unknown);
         }
         let is_complete = !is_interrupted && written.is_ok();
         let saved = written.map_err(Failure::from).and_then(|()| {
             if plan.manner == Mode::Sim {
-                write_violation_reports(directory, jobs, &triaged.summary)?;
+                write_violation_reports(directory, jobs, &summary)?;
             }
-            report::link(&mut triaged.summary, directory);
-            if is_interrupted { Ok(()) } else { Ok(triaged.summary.complete(directory, shard)?) }
+            report::link(&mut summary, directory);
+            if is_interrupted { Ok(()) } else { Ok(summary.complete(directory, shard)?) }
         });
         let stage = if is_complete { Stage::Finished } else { Stage::Interrupted };
         let repeated = executor.into_repeated();
-        Ok(CampaignResult { stored, triaged, repeated, reproduction, stage, saved })
+        Ok(CampaignResult { stored, summary, repeated, reproduction, stage, saved })
     }
 }

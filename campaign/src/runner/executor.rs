@@ -13,7 +13,7 @@ use rashomon_harness::internal::run::late_writes::ObservedDelays;
 use rashomon_harness::internal::run::virtual_time::VirtualTime;
 use rashomon_search::campaign::log::{Log, LogError};
 use rashomon_search::campaign::plan::{Plan, Shard, Slot};
-use rashomon_search::campaign::triaged::lines_of_shard;
+use rashomon_search::campaign::summary::lines_of_shard;
 use rashomon_search::hunt::is_hunt;
 use rashomon_search::hunt::state::Entry;
 use rashomon_search::pool;

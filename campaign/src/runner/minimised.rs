@@ -16,10 +16,10 @@ use rashomon_checker::internal::common::text::quote;
 use rashomon_harness::internal::judge::signature::Signature;
 use rashomon_harness::results::Results;
 use rashomon_report::internal::summary::campaign::report_directory;
+use rashomon_search::campaign::kinds::Identified;
 use rashomon_search::campaign::minimised::MinimisedRun;
 use rashomon_search::campaign::plan::Shard;
 use rashomon_search::campaign::summary::Summary;
-use rashomon_search::campaign::triaged::Identified;
 use rashomon_search::comparison::plan::Mode;
 use rashomon_search::pool;
 use rashomon_search::triage::evidence::{Evidence, Line};
@@ -78,7 +78,7 @@ fn read_result(file: &Path) -> io::Result<MinimisedRun> {
     if !scenario.is_file() {
         return Err(io::Error::other(format!("{} is missing", scenario.display())));
     }
-    short.result.command = replay_command(&scenario);
+    short.command = replay_command(&scenario);
     Ok(short)
 }
 
@@ -109,7 +109,7 @@ impl CampaignExecutor<'_> {
         let mut tried = BTreeSet::new();
         // The faults that one run needs can show that other runs are a kind of their own.
         while summary.counts.violations > 0 && !self.is_stopped() {
-            let kinds = stored.triage(summary.clone(), shard).findings;
+            let kinds = stored.triage(summary.clone(), shard).identified;
             let lines = stored.lines_of(shard);
             let mut tasks = Vec::from_iter(kinds.iter().filter_map(|kind| self.task(kind, &lines)));
             tasks.retain(|task| tried.insert(task.name.clone()));

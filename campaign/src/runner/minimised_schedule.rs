@@ -7,7 +7,7 @@ use rashomon_harness::results::Results;
 use rashomon_harness::run::Finished;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_report::save;
-use rashomon_search::campaign::minimised::{Minimised, MinimisedRun};
+use rashomon_search::campaign::minimised::MinimisedRun;
 use rashomon_search::campaign::plan::Shard;
 use rashomon_search::campaign::summary::Summary;
 use rashomon_search::hunt::scheduler::minimiser;
@@ -34,8 +34,8 @@ impl CampaignExecutor<'_> {
         shard: Shard,
         command: &ShortCommand,
     ) -> Option<Reproduction> {
-        let triaged = stored.triage(Summary::of(&stored.plan, shard, &stored.records()), shard);
-        let (cell, seed) = triaged.findings.first()?.to_minimise.clone()?;
+        let summary = stored.triage(Summary::of(&stored.plan, shard, &stored.records()), shard);
+        let (cell, seed) = summary.identified.first()?.to_minimise.clone()?;
         let job = self.jobs.iter().find(|job| job.part.cell == cell)?;
         let JobKind::Live(store, _) = &job.work else { return None };
         if !store.properties().has_virtual_time
@@ -73,7 +73,7 @@ impl CampaignExecutor<'_> {
         let described = describe(&short, &cell, symptom);
         let other_symptom = (*symptom != violation).then(|| symptom.clone());
         let steps = found.minimised.timeline.lines();
-        let result = Minimised {
+        let result = MinimisedRun {
             cell,
             seed,
             violation,
@@ -82,9 +82,11 @@ impl CampaignExecutor<'_> {
             operations: described.operations,
             is_minimal: !found.is_provisional,
             command,
+            why: described.why,
+            proof: described.proof,
+            nodes: None,
+            other_symptom,
         };
-        let mut result = MinimisedRun::new(result, &described, None);
-        result.other_symptom = other_symptom;
         stored.minimised.results.push(result);
         Some(found)
     }

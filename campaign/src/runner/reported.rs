@@ -11,7 +11,6 @@ use rashomon_search::campaign::earlier_runs::EarlierRuns;
 use rashomon_search::campaign::log::Loaded;
 use rashomon_search::campaign::plan::Shard;
 use rashomon_search::campaign::summary::Summary;
-use rashomon_search::campaign::triaged::Triaged;
 use rashomon_search::hunt::summary;
 use rashomon_search::hunt::summary::SuspectedBug;
 use rashomon_search::triage::known::KnownIssues;
@@ -55,10 +54,10 @@ impl Stored {
         place: &Path,
     ) -> SummaryView {
         let of_hunt = self.hunt_summary(summary, directories);
-        let triaged = self.linked_summary(summary.clone(), directories);
+        let linked = self.linked_summary(summary.clone(), directories);
         let of_campaign = || {
             let mut view = rashomon_report::internal::summary::campaign::view::view(
-                &triaged,
+                &linked,
                 Some(&place.display().to_string()),
             );
             view.remove_dead_links(place);
@@ -67,7 +66,7 @@ impl Stored {
         let mut view =
             of_hunt.map_or_else(of_campaign, |found| self.hunt_view(&found, directories));
         self.note_earlier_plans(&mut view);
-        *summary = triaged.summary;
+        *summary = linked;
         view
     }
 
@@ -79,13 +78,13 @@ impl Stored {
     }
 
     /// Groups the violations in `summary`, and links each kind to its example in `directories`.
-    pub fn linked_summary(&self, summary: Summary, directories: &[PathBuf]) -> Triaged {
-        let mut triaged = self.triage(summary, Shard::WHOLE);
-        for kind in triaged.summary.kinds.iter_mut().filter(|kind| kind.first.run.is_none()) {
+    pub fn linked_summary(&self, summary: Summary, directories: &[PathBuf]) -> Summary {
+        let mut summary = self.triage(summary, Shard::WHOLE);
+        for kind in summary.kinds.iter_mut().filter(|kind| kind.first.run.is_none()) {
             let example = find_run(&campaign::page_of(kind), directories);
             kind.first.run = example.map(|path| name_of_run(&path, directories));
         }
-        triaged
+        summary
     }
 
     /// Returns the summary of the runs in `directories`, if they are a hunt.

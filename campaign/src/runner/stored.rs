@@ -7,8 +7,8 @@ use rashomon_search::campaign::earlier_runs::EarlierRuns;
 use rashomon_search::campaign::log::{Loaded, LogError};
 use rashomon_search::campaign::plan::{Plan, Shard};
 use rashomon_search::campaign::summary::Summary;
+use rashomon_search::campaign::summary::lines_of_shard;
 use rashomon_search::campaign::tally::Warning;
-use rashomon_search::campaign::triaged::{Triaged, lines_of_shard};
 use rashomon_search::hunt::is_hunt;
 use rashomon_search::hunt::state::{Entry, Hunt};
 use rashomon_search::triage::evidence::Line;
@@ -111,7 +111,7 @@ impl Stored {
     }
 
     /// Groups the violations in `summary`, the summary of `shard`, by their evidence.
-    pub fn triage(&self, mut summary: Summary, shard: Shard) -> Triaged {
+    pub fn triage(&self, mut summary: Summary, shard: Shard) -> Summary {
         if let Some(hunt) = &self.hunt {
             summary.verdict = hunt.verdict(summary.verdict);
         }
@@ -119,10 +119,9 @@ impl Stored {
             Some(hunt) => hunt.runs(),
             None => self.lines_of(shard).into_iter().map(Line::as_run).collect(),
         };
-        let mut triaged =
-            Triaged::with_minimised_runs(summary, &runs, &self.known, &self.minimised.results);
-        triaged.tally.add_uncounted(&self.uncounted);
-        triaged
+        let mut summary = summary.with_evidence(&runs, &self.known, &self.minimised.results);
+        summary.tally.add_uncounted(&self.uncounted);
+        summary
     }
 }
 

@@ -16,7 +16,7 @@ use rashomon_report::internal::run::terminal::run_summary::printable;
 use rashomon_report::internal::summary::campaign as report;
 use rashomon_report::internal::summary::hunt::reproduction_rate;
 use rashomon_report::internal::summary::hunt::view::{other_violations, reproduction_text};
-use rashomon_search::campaign::triaged::Triaged;
+use rashomon_search::campaign::summary::Summary;
 use rashomon_search::triage::evidence::Evidence;
 use rashomon_search::triage::record::Ending;
 
@@ -39,11 +39,11 @@ pub(super) fn summarise(
     result: CampaignResult,
     directory: &Path,
 ) -> (Ending, String) {
-    let CampaignResult { stored, triaged, repeated, reproduction, stage, saved } = result;
+    let CampaignResult { stored, summary, repeated, reproduction, stage, saved } = result;
     parts.extend(saved.err().map(|error| format!("warning: {error}")));
-    let mut verdict = triaged.summary.verdict;
+    let mut verdict = summary.verdict;
     let mut view = rashomon_report::internal::summary::campaign::view::view(
-        &triaged,
+        &summary,
         Some(&directory.display().to_string()),
     );
     view.remove_dead_links(directory);
@@ -52,7 +52,7 @@ pub(super) fn summarise(
         parts.extend(entries.err().map(|error| format!("warning: {error}")));
         match write_page(
             directory,
-            &rashomon_report::internal::summary::campaign::view::view(&triaged, None),
+            &rashomon_report::internal::summary::campaign::view::view(&summary, None),
             &stored,
             stage,
         ) {
@@ -64,13 +64,13 @@ pub(super) fn summarise(
     }
     if verdict == Ending::Valid {
         let store = settings.plan.parts.first().map_or("", |part| &part.cell.store);
-        warn_past_capture(store, &triaged);
+        warn_past_capture(store, &summary);
     }
     let mut ending = String::new();
-    if let Some((entry, kind)) = view.kinds.first_mut().zip(triaged.summary.kinds.first()) {
+    if let Some((entry, kind)) = view.kinds.first_mut().zip(summary.kinds.first()) {
         let is_once = arguments.once;
         let is_minimised =
-            triaged.findings.first().is_some_and(|finding| finding.minimised_run.is_some());
+            summary.identified.first().is_some_and(|finding| finding.minimised_run.is_some());
         let is_virtual = settings.jobs.iter().any(Job::has_virtual_time);
         // With `--once`, every line has been printed.
         if let Some(run) = entry.run.as_ref().filter(|_| !is_once) {
@@ -130,16 +130,16 @@ fn log_excerpt(run: &RunDir, has_details: bool) -> Option<String> {
 
 /// Warns if a VALID campaign tested much less than it should have, or its store stopped taking writes.
 /// Cargo hides the output of a test that passes, but only what the printing macros write.
-fn warn_past_capture(store: &str, triaged: &Triaged) {
-    let runs = triaged.summary.counts.runs();
-    let tested = &triaged.tally.tested;
+fn warn_past_capture(store: &str, summary: &Summary) {
+    let runs = summary.counts.runs();
+    let tested = &summary.tally.tested;
     let all = many(runs as usize, "run");
     let mut doubts = Vec::new();
     let has_one_leader = tested.new_leaders == Some(0) && tested.effective_faults > 0;
     if has_one_leader {
         doubts.push(format!("was tested little: its leader never changed in {all}"));
     }
-    for listed in &triaged.tally.warnings {
+    for listed in &summary.tally.warnings {
         let note = &listed.note;
         let is_common = 2 * listed.runs > runs && note.kind.is_about_coverage() && !has_one_leader;
         if is_common || note.kind == NoteKind::UnwritableKeys {

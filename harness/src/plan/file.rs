@@ -5,11 +5,9 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 use std::{fs, io};
 
 use rashomon_checker::Spec;
-use rashomon_checker::consistency::Clocks;
 use rashomon_checker::verdict::Guarantees;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
@@ -23,39 +21,14 @@ use crate::workload::name::WorkloadName;
 /// The valid keys of the TOML table `faults.drawn`, which configures random faults.
 const RANDOM_FAULT_KEYS: [&str; 5] = ["kinds", "swarm", "seed", "time", "nodes"];
 
-/// The contents of a `plan.toml`.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct PlanFile {
-    /// The number of the file's format.
+/// The keys of a `plan.toml`.
+#[derive(Serialize, Deserialize)]
+struct Keys {
     #[serde(default)]
     format_number: FormatNumber,
-    /// Time allowed for the store to recover after all faults are healed, in milliseconds.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    recovery_timeout_ms: Option<u64>,
-    /// Whether the random faults last until the store has failed over. Otherwise their times
-    /// follow from the seed alone.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) awaits_failovers: bool,
-    /// Whether a healthy majority must serve, during the faults and after the final reads.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) requires_majority: bool,
-    /// Whether nobody stated the store's clocks, so that a violation which needs perfect ones is
-    /// undecided. Otherwise the clocks are those of `guarantees`.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) unstated_clocks: bool,
-    /// The names of the nodes from which random faults pick, in order, if nodes have names.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) fault_targets: Vec<String>,
-    /// Whether the nodes had loopback addresses and link proxies, because the machine gave them no
-    /// namespaces. A repetition uses whichever its own machine allows.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) without_namespaces: bool,
-    /// The plan.
     #[serde(flatten)]
-    pub plan: Plan,
+    plan: Plan,
     #[serde(flatten, skip_serializing)]
-    #[cfg_attr(feature = "schema", schemars(skip))]
     unknown: BTreeMap<String, IgnoredAny>,
 }
 
@@ -71,40 +44,19 @@ pub enum PlanFileError {
     Syntax(PathBuf, String),
 }
 
-impl PlanFile {
-    /// Combines a plan with the recovery timeout that its run uses.
-    pub fn new(plan: Plan, recovery_timeout: Option<Duration>) -> Self {
-        let recovery_timeout_ms =
-            recovery_timeout.map(|time| u64::try_from(time.as_millis()).unwrap_or(u64::MAX));
-        PlanFile {
-            format_number: FormatNumber,
-            recovery_timeout_ms,
-            awaits_failovers: false,
-            requires_majority: false,
-            unstated_clocks: false,
-            without_namespaces: false,
-            fault_targets: Vec::new(),
-            plan,
-            unknown: BTreeMap::new(),
-        }
-    }
-
-    /// Replaces the clocks by which the plan's store is taken to order writes.
-    pub fn state_clocks(&mut self, clocks: Clocks) {
-        self.plan.expected |= self.plan.guarantees.clocks != clocks;
-        self.plan.guarantees.clocks = clocks;
-        self.unstated_clocks = false;
-    }
-
-    /// Reads the plan file at `path`.
+#[doc(hidden)]
+impl Plan {
+    /// Reads the plan file at `path`. Also returns the keys that this release does not recognise and
+    /// therefore ignores.
     ///
     /// # Errors
     /// Fails if the file cannot be read or is not a valid plan.
-    pub fn read(path: &Path) -> Result<Self, PlanFileError> {
+    pub fn read(path: &Path) -> Result<(Self, Vec<String>), PlanFileError> {
         // Serde reports no line number for errors in flattened fields, so parse the plan on its own
         // first.
         read_plan_toml::<Plan>(path)?;
-        read_plan_toml(path)
+        let Keys { plan, unknown, .. } = read_plan_toml(path)?;
+        Ok((plan, unknown.into_keys().collect()))
     }
 
     /// Writes the plan into a run directory.
@@ -112,17 +64,9 @@ impl PlanFile {
     /// # Errors
     /// Fails if the file cannot be written.
     pub fn write(&self, directory: &RunDir) -> io::Result<()> {
-        fs::write(directory.plan(), toml::to_string_pretty(self).map_err(io::Error::other)?)
-    }
-
-    /// Returns the [recovery timeout](crate::run::runner::Runner::recovery_timeout), if the run had one.
-    pub fn recovery_timeout(&self) -> Option<Duration> {
-        self.recovery_timeout_ms.map(Duration::from_millis)
-    }
-
-    /// Returns the keys that this release does not recognise and therefore ignores.
-    pub fn unknown_keys(&self) -> impl Iterator<Item = &str> {
-        self.unknown.keys().map(String::as_str)
+        let keys =
+            Keys { format_number: FormatNumber, plan: self.clone(), unknown: BTreeMap::new() };
+        fs::write(directory.plan(), toml::to_string_pretty(&keys).map_err(io::Error::other)?)
     }
 }
 

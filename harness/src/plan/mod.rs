@@ -10,6 +10,7 @@ use std::io;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
+use rashomon_checker::consistency::Clocks;
 use rashomon_checker::internal::common::text::quote;
 use rashomon_checker::internal::model::built_in::Model;
 use rashomon_checker::internal::verdict::stream::by_key::ByKey;
@@ -69,6 +70,27 @@ pub struct Plan {
     /// (`Plan::MEMORY_LIMIT_MIB`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub memory_limit_mib: Option<u32>,
+    /// Time allowed for the store to recover after all faults are healed, in milliseconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recovery_timeout_ms: Option<u64>,
+    /// Whether the random faults last until the store has failed over. Otherwise their times
+    /// follow from the seed alone.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_failovers: bool,
+    /// Whether a healthy majority must serve, during the faults and after the final reads.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub requires_majority: bool,
+    /// Whether nobody stated the store's clocks, so that a violation which needs perfect ones is
+    /// undecided. Otherwise the clocks are those of `guarantees`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unstated_clocks: bool,
+    /// The names of the nodes from which random faults pick, in order, if nodes have names.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub fault_targets: Vec<String>,
+    /// Whether the nodes had loopback addresses and link proxies, because the machine gave them no
+    /// namespaces. A repetition uses whichever its own machine allows.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub without_namespaces: bool,
     /// Seed for the operations and for the nodes' random choices.
     pub seed: u64,
     /// A fixed script of operations with their clients and times. Without one, each idle client
@@ -101,6 +123,12 @@ impl Plan {
             client_links: false,
             trace_nodes: false,
             memory_limit_mib: None,
+            recovery_timeout_ms: None,
+            awaits_failovers: true,
+            requires_majority: true,
+            unstated_clocks: false,
+            fault_targets: Vec::new(),
+            without_namespaces: false,
             seed,
             operations: None,
             faults: FaultPlan::Drawn { kinds, swarm: false, seed, time, nodes },
@@ -169,6 +197,18 @@ impl Plan {
         let store = RunDir::name_of_store(&self.store);
         let name = format!("{store}-{}-{}", self.workload.name, self.seed);
         RunDir::create(parent, &name, SystemTime::now())
+    }
+
+    /// Returns the time that the store may take to recover, if the plan states one.
+    pub fn recovery_timeout(&self) -> Option<Duration> {
+        self.recovery_timeout_ms.map(Duration::from_millis)
+    }
+
+    /// Replaces the clocks by which the plan's store is taken to order writes.
+    pub fn state_clocks(&mut self, clocks: Clocks) {
+        self.expected |= self.guarantees.clocks != clocks;
+        self.guarantees.clocks = clocks;
+        self.unstated_clocks = false;
     }
 
     /// Returns the duration of the workload.

@@ -167,6 +167,7 @@ impl Request {
             None => system.properties().operation_timeout,
         });
         let plan = Plan {
+            unstated_clocks: system.properties().has_unstated_clocks,
             operation_timeout_ms: checked_timeout_ms(timeout)?,
             bug: self.bug.clone(),
             expected: self.expect.is_some(),

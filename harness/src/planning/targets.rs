@@ -9,7 +9,6 @@ use rashomon_nemesis::{FaultPlan, Node, Schedule};
 
 use crate::directory::store_name::as_given;
 use crate::plan::Plan;
-use crate::plan::file::PlanFile;
 use crate::system::{System, Unsuitable};
 
 /// The selectors that may use the seed in any store.
@@ -62,14 +61,11 @@ impl Plan {
                 || !has_leader && LEADER_SELECTORS.contains(&selector.as_str())
         })
     }
-}
 
-impl PlanFile {
     /// Records the nodes of `system` from which random faults pick, and how they are connected.
-    pub(crate) fn with_nodes_of(mut self, system: &dyn System) -> Self {
+    pub(crate) fn record_nodes(&mut self, system: &dyn System) {
         self.fault_targets = fault_targets(system);
         self.without_namespaces = system.properties().needs_hosts() && lacks_namespaces();
-        self
     }
 
     /// Adapts the plan to the nodes that `system` has now. Returns a warning if the plan does not
@@ -78,18 +74,17 @@ impl PlanFile {
     /// # Errors
     /// Fails if a fault would hit another node than in the plan's own run.
     pub fn follow_nodes(&mut self, system: &dyn System) -> Result<Option<String>, Unsuitable> {
-        let (names, schedule) =
-            (system.properties().node_names, self.plan.faults.explicit_schedule());
+        let (names, schedule) = (system.properties().node_names, self.faults.explicit_schedule());
         let is_named = schedule.is_some_and(|schedule| !schedule.node_names().is_empty());
         let is_numbered =
             schedule.is_some_and(|schedule| !is_named && !schedule.steps().is_empty());
         let is_recorded = !self.fault_targets.is_empty();
-        self.plan = self.plan.with_nodes_of(system)?;
+        *self = self.with_nodes_of(system)?;
         let (sizes, usual) = system.nodes();
-        if (is_named || is_recorded) && !sizes.contains(&self.plan.nodes) {
-            self.plan.nodes = usual;
+        if (is_named || is_recorded) && !sizes.contains(&self.nodes) {
+            self.nodes = usual;
         }
-        let is_random = self.plan.has_random_targets(system);
+        let is_random = self.has_random_targets(system);
         if is_random && is_recorded {
             self.check_fault_targets(system)?;
         }

@@ -139,13 +139,6 @@ pub(crate) struct RunControl {
     pub(crate) violation: watch::Receiver<Option<Finding>>,
     /// Whether to stop the workload at the first violation that later events cannot undo.
     pub(crate) until_violation: bool,
-    pub(crate) recovery_timeout: Option<Duration>,
-    /// Whether default random faults last until the store has failed over.
-    pub(crate) awaits_failovers: bool,
-    /// Whether a healthy majority must serve.
-    pub(crate) requires_majority: bool,
-    /// Whether nobody has stated the store's clocks. By default, the system knows that.
-    pub(crate) has_unstated_clocks: Option<bool>,
     /// The longest wait for a late write, if it is to end before the recovery deadline.
     pub(crate) late_write_limit: Option<Duration>,
     /// Whether the run measures how long writes take to appear at every node.
@@ -173,10 +166,6 @@ impl Default for RunControl {
             stop: watch::channel(false).1,
             violation: watch::channel(None).1,
             until_violation: false,
-            recovery_timeout: None,
-            awaits_failovers: true,
-            requires_majority: true,
-            has_unstated_clocks: None,
             late_write_limit: None,
             has_probe: false,
             waived: Vec::new(),
@@ -260,7 +249,7 @@ pub(crate) async fn run_and_record(
     if system.properties().rejects_repeated_orders {
         run.expect_repeated_orders_to_fail();
     }
-    if control.awaits_failovers {
+    if plan.awaits_failovers {
         run.await_failovers(plan, system);
     }
     run.await_late_writes(plan, control.late_write_limit);
@@ -268,7 +257,7 @@ pub(crate) async fn run_and_record(
         run.enable_probe(plan);
     }
     let properties = system.properties();
-    let stated_timeout = control.recovery_timeout.or(properties.recovery_timeout);
+    let stated_timeout = plan.recovery_timeout().or(properties.recovery_timeout);
     match stated_timeout {
         Some(timeout) => run.set_recovery_timeout(timeout),
         None => run.set_progress_timeout(cluster.patience()),
@@ -276,7 +265,7 @@ pub(crate) async fn run_and_record(
     // Commands have no clients, and further requests would distort Maelstrom's message counts.
     if plan.workload.commands().is_none() && !is_maelstrom(&plan.store) {
         run.enable_final_step(plan, system, stated_timeout, cluster.patience());
-        if control.requires_majority && !properties.is_builtin && !properties.needs_minority {
+        if plan.requires_majority && !properties.is_builtin && !properties.needs_minority {
             run.require_healthy_majority(plan.nodes <= properties.survives_minority_of);
         }
     }
@@ -302,7 +291,7 @@ pub(crate) async fn run_and_record(
     tally.began.get_or_init(|| recorder.began());
     cluster.read().await.begin(recorder.began());
     recorder.record(fault_log::run_marker(plan.workload, run_markers::BEGIN));
-    if control.has_unstated_clocks == Some(true) {
+    if plan.unstated_clocks {
         recorder.record(fault_log::unstated_clocks());
     }
     let mut stamping = JoinSet::new();

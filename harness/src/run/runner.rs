@@ -31,7 +31,6 @@ use crate::judge::failover::missed_failover;
 use crate::notes::note::{Note, NoteKind};
 use crate::operation::Operation;
 use crate::plan::Plan;
-use crate::plan::file::PlanFile;
 use crate::planning::inputs::inputs_of;
 use crate::results::Results;
 use crate::results::recovery::Recovery;
@@ -69,6 +68,8 @@ pub struct Runner<'a> {
     tally: Arc<Tally>,
     control: RunControl,
     delays: Option<&'a ObservedDelays>,
+    /// Replaces the plan's recovery timeout.
+    recovery_timeout: Option<Duration>,
 }
 
 /// The result of a run that got as far as recording a history.
@@ -129,6 +130,7 @@ impl<'a> Runner<'a> {
             tally: Arc::default(),
             control: RunControl::default(),
             delays: None,
+            recovery_timeout: None,
         }
     }
 
@@ -138,19 +140,20 @@ impl<'a> Runner<'a> {
     /// # Errors
     /// Fails if there is no history to check, or it cannot be checked.
     pub async fn run(self, directory: &RunDir) -> Result<Finished, RunnerError> {
-        let Runner { system, plan, watcher, tally, mut control, delays } = self;
+        let Runner { system, plan, watcher, tally, mut control, delays, recovery_timeout } = self;
         let is_wait_shortened = control.late_write_limit.is_some();
-        let plan = &plan.resolved(system).map_err(|error| RunError::System(error.into()))?;
-        let mut file = PlanFile::new(plan.clone(), control.recovery_timeout).with_nodes_of(system);
-        file.awaits_failovers = control.awaits_failovers && plan.faults.has_default_timing();
-        file.requires_majority = control.requires_majority && !system.properties().is_builtin;
-        let is_unstated =
-            control.has_unstated_clocks.unwrap_or(system.properties().has_unstated_clocks);
-        file.unstated_clocks = is_unstated
-            && plan.guarantees.leave_clocks_open()
-            && plan.guarantees.depend_on_clocks();
-        control.has_unstated_clocks = Some(file.unstated_clocks);
-        let saved = fs::create_dir_all(directory.path()).and_then(|()| file.write(directory));
+        let mut plan = plan.resolved(system).map_err(|error| RunError::System(error.into()))?;
+        // The stored plan says what applied to this run, so that a repetition does the same.
+        plan.record_nodes(system);
+        let timeout_ms =
+            recovery_timeout.map(|time| u64::try_from(time.as_millis()).unwrap_or(u64::MAX));
+        plan.recovery_timeout_ms = timeout_ms.or(plan.recovery_timeout_ms);
+        plan.awaits_failovers &= plan.faults.has_default_timing();
+        plan.requires_majority &= !system.properties().is_builtin;
+        plan.unstated_clocks &=
+            plan.guarantees.leave_clocks_open() && plan.guarantees.depend_on_clocks();
+        let plan = &plan;
+        let saved = fs::create_dir_all(directory.path()).and_then(|()| plan.write(directory));
         let inputs = inputs_of(system, &[plan.workload]);
         inputs.hide_secrets().map_err(|why| RunError::System(SystemError::Missing(why)))?;
         let saved = saved.and_then(|()| saving::save(&inputs, directory));
@@ -191,11 +194,12 @@ impl<'a> Runner<'a> {
         let is_corrected = findings.iter().any(|it| it.name.as_deref() == Some(DISCARDED_OUTCOMES));
         let checker_thread = checker_thread.filter(|_| !is_corrected && detected_model.is_none());
         // `check`, `report` and `again` take the model from the stored plan.
+        let mut plan = plan.clone();
         if let Some(model) = &detected_model {
-            file.plan.workload = plan.workload.with_model(model);
-            file.write(directory).map_err(RunnerError::Save)?;
+            plan.workload = plan.workload.with_model(model);
+            plan.write(directory).map_err(RunnerError::Save)?;
         }
-        let plan = &Plan { workload: file.plan.workload, ..plan.clone() };
+        let plan = &plan;
         let check = FinalCheck { plan, directory, recovery, findings };
         let mut judged = match check.check_until_stopped(checker_thread, stop).await {
             Ok(judged) => judged,
@@ -230,7 +234,7 @@ impl<'a> Runner<'a> {
             if let Some(deletion) = deletion_of_keys {
                 results.notes.push(Note::measurement(redact(&deletion.await)));
             }
-            let missed = missed_failover(system, results, &judged.history, file.awaits_failovers);
+            let missed = missed_failover(system, results, &judged.history, plan.awaits_failovers);
             results.notes.extend(missed);
         }
         let commands = plan.workload.commands().and_then(|commands| commands.list().ok());
@@ -250,7 +254,7 @@ impl<'a> Runner<'a> {
             results.notes.push(Note::setup("transcript", text));
         }
         results.stopped_by = is_stopped_by_violation.then(|| STOPPED_BY_VIOLATION.to_owned());
-        if let Some(timeout) = file.recovery_timeout() {
+        if let Some(timeout) = plan.recovery_timeout() {
             results.reproduce += &format!(" --recovery-timeout {}s", timeout.as_secs_f64());
         }
         if !system.properties().is_selectable {
@@ -289,16 +293,7 @@ impl<'a> Runner<'a> {
     /// [`Run::set_recovery_timeout`](crate::coordinator::machine::Run::set_recovery_timeout).
     #[must_use]
     pub fn recovery_timeout(mut self, timeout: Option<Duration>) -> Self {
-        self.control.recovery_timeout = timeout;
-        self
-    }
-
-    /// Times the random faults, requires service, and treats the store's clocks as the run of the plan `stored` did.
-    #[must_use]
-    pub fn timed_like(mut self, stored: &PlanFile) -> Self {
-        self.control.awaits_failovers = stored.awaits_failovers;
-        self.control.requires_majority = stored.requires_majority;
-        self.control.has_unstated_clocks = Some(stored.unstated_clocks);
+        self.recovery_timeout = timeout;
         self
     }
 
@@ -314,13 +309,6 @@ impl<'a> Runner<'a> {
     #[must_use]
     pub fn with_probe(mut self, has_probe: bool) -> Self {
         self.control.has_probe = has_probe;
-        self
-    }
-
-    /// Keeps the run from requiring that a healthy majority serves, and from taking nodes away for that.
-    #[must_use]
-    pub fn without_majority_rule(mut self) -> Self {
-        self.control.requires_majority = false;
         self
     }
 

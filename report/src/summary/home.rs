@@ -7,8 +7,9 @@ use rashomon_checker::VerdictKind;
 use rashomon_harness::internal::judge::signature::Signature;
 use rashomon_harness::internal::text::figures::count;
 use rashomon_harness::results::Results;
+use rashomon_search::campaign::kinds::Kind;
 use rashomon_search::campaign::plan::{Part, Plan};
-use rashomon_search::campaign::summary::{Kind, Summary, runs_of};
+use rashomon_search::campaign::summary::{Summary, runs_of};
 use rashomon_search::triage::record::{Ending, Record};
 use serde::{Deserialize, Serialize};
 

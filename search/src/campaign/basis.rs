@@ -115,14 +115,14 @@ impl Basis {
 
 /// The contents of `campaign.json`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub(super) struct PlanFile {
+pub(super) struct CampaignFile {
     #[serde(flatten)]
     pub(super) plan: Plan,
     /// At most one basis of each cell is not superseded.
     pub(super) bases: Vec<Basis>,
 }
 
-impl PlanFile {
+impl CampaignFile {
     /// Returns the file for `plan`, whose parts have the `current` bases, in a directory that has had
     /// the `earlier` ones. This command would build on earlier runs of the `resumed` cells.
     pub(super) fn new(
@@ -150,7 +150,7 @@ impl PlanFile {
         for old in earlier.iter_mut().filter(|old| old.superseded.is_none()) {
             old.superseded = current.iter().find_map(|basis| basis.why_supersedes(old));
         }
-        PlanFile { plan: plan.clone(), bases: [earlier, current].concat() }
+        CampaignFile { plan: plan.clone(), bases: [earlier, current].concat() }
     }
 
     pub(super) fn current(&self) -> impl Iterator<Item = &Basis> {
@@ -178,9 +178,9 @@ impl PlanFile {
 
     /// Returns an input in which the same plan in `other` differs. Each shard may have built its own
     /// Rashomon, and a basis may have no inputs.
-    pub(super) fn differing_input<'a>(&'a self, other: &'a PlanFile) -> Option<&'a String> {
+    pub(super) fn differing_input<'a>(&'a self, other: &'a CampaignFile) -> Option<&'a String> {
         self.plan.parts.iter().find_map(|part| {
-            let known = |file: &'a PlanFile| {
+            let known = |file: &'a CampaignFile| {
                 file.basis_of(&part.cell).filter(|basis| !basis.inputs.is_empty())
             };
             known(self)?.changed_inputs(known(other)?).find(|name| *name != OWN_BINARY)

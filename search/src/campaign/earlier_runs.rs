@@ -6,7 +6,7 @@ use std::path::Path;
 use rashomon_harness::internal::notes::note::{Note, NoteKind};
 use rashomon_harness::internal::text::figures::many;
 
-use super::basis::PlanFile;
+use super::basis::CampaignFile;
 use super::log::{LogError, read_logs, read_plan_file};
 use super::plan::{Plan, Shard};
 use super::summary::runs_of_shard;
@@ -17,7 +17,7 @@ use crate::triage::record::{Ending, Record};
 /// The runs in a directory, by whether they still count.
 #[derive(Debug)]
 pub struct EarlierRuns {
-    file: PlanFile,
+    file: CampaignFile,
     current: Vec<Record>,
     /// The superseded runs, by the reason.
     superseded: BTreeMap<String, Vec<Record>>,

@@ -22,7 +22,7 @@ use rashomon_harness::internal::text::text_file;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::basis::{Basis, PlanFile};
+use super::basis::{Basis, CampaignFile};
 use super::plan::{Plan, Shard};
 use super::summary::runs_of_shard;
 use crate::triage::evidence::Line;
@@ -71,7 +71,7 @@ pub enum LogError {
 pub struct Log {
     file: File,
     path: PathBuf,
-    plan_file: PlanFile,
+    plan_file: CampaignFile,
 }
 
 impl Log {
@@ -147,7 +147,7 @@ impl Log {
             true => runs_of_shard(plan, shard, &records).into_iter().map(|run| &run.cell).collect(),
             false => records.iter().map(|run| &run.cell).collect(),
         };
-        let plan_file = PlanFile::new(plan, bases, earlier, &resumed);
+        let plan_file = CampaignFile::new(plan, bases, earlier, &resumed);
         // This shard is about to get new records, and no shard has completed other parts or inputs.
         let has_changed = stored.is_some_and(|stored| {
             (&stored.bases, &stored.plan.parts) != (&plan_file.bases, &plan.parts)
@@ -346,7 +346,7 @@ fn shard_from_file_name(name: &str, stem: &str, extension: &str) -> Option<Shard
     number.strip_prefix('-')?.replacen("-of-", "/", 1).parse().ok()
 }
 
-pub(super) fn read_plan_file(directory: &Path) -> Result<PlanFile, LogError> {
+pub(super) fn read_plan_file(directory: &Path) -> Result<CampaignFile, LogError> {
     let path = directory.join(PLAN_FILE);
     let text = match fs::read(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {

@@ -5,17 +5,18 @@ use std::collections::BTreeSet;
 use rashomon_harness::internal::judge::signature::Signature;
 use serde::{Deserialize, Serialize};
 
-use super::summary::{KindRuns, Summary, group_violations};
+use super::kinds::{KindRuns, group_violations};
+use super::summary::Row;
 use crate::triage::evidence::Evidence;
 use crate::triage::groups::Run;
-use crate::triage::record::{Cell, Record};
+use crate::triage::record::Cell;
 
 /// Violations in the same period of this length are equally cheap to minimise.
 const PERIOD_NS: u64 = 2_000_000_000;
 
 /// The short form of a simulated run that still shows the run's kind of violation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Minimised {
+pub struct MinimisedRun {
     /// The store, workload and faults of the run.
     #[serde(flatten)]
     pub cell: Cell,
@@ -33,15 +34,6 @@ pub struct Minimised {
     pub is_minimal: bool,
     /// The command that replays the short scenario.
     pub command: String,
-}
-
-/// A result of minimising, with what its run showed. [`Minimised`] cannot gain fields.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct MinimisedRun {
-    /// The short form of the run.
-    #[serde(flatten)]
-    pub result: Minimised,
     /// One sentence that describes the violation in the short run. If it is empty, the
     /// result preserves an invariant's violation, but perhaps not what clients saw.
     #[serde(default, skip_serializing_if = "String::is_empty")]
@@ -61,23 +53,17 @@ impl MinimisedRun {
     /// The ending that turns the name of a run's directory into that of its short form.
     pub const SUFFIX: &str = "-minimised";
 
-    /// Describes `result` with the sentence and the diagram of `record`.
-    pub fn new(result: Minimised, record: &Record, nodes: Option<u16>) -> Self {
-        let (why, proof) = (record.why.clone(), record.proof.clone());
-        MinimisedRun { result, why, proof, nodes, other_symptom: None }
-    }
-
     /// Returns whether this is the short form of `run`.
     pub(super) fn is_of(&self, run: &Run<'_>) -> bool {
         let mut violations = run.evidence.into_iter().flat_map(Evidence::counted);
-        (self.result.seed, &self.result.cell) == (run.record.seed, &run.record.cell)
-            && violations.any(|violation| violation.signature == self.result.violation)
+        (self.seed, &self.cell) == (run.record.seed, &run.record.cell)
+            && violations.any(|violation| violation.signature == self.violation)
     }
 
     /// Returns whether the result has the symptom of `run`, and describes it.
     pub(super) fn describes(&self, run: &Run<'_>) -> bool {
         let symptom = run.evidence.and_then(Evidence::identifying_signature);
-        self.is_of(run) && symptom == Some(&self.result.violation) && !self.why.is_empty()
+        self.is_of(run) && symptom == Some(&self.violation) && !self.why.is_empty()
     }
 
     /// Returns the result for the run of `group` that is the best to minimise, of those that have one.
@@ -124,18 +110,18 @@ impl Unsuitability {
 /// Returns `runs` with the needs of one minimised run for each kind of violation.
 pub(super) fn with_needs<'a>(
     runs: &[Run<'a>],
-    summary: &Summary,
+    cells: &[Row],
     minimised: &'a [MinimisedRun],
 ) -> Vec<Run<'a>> {
     if minimised.is_empty() {
         return runs.to_vec();
     }
-    let groups = group_violations(runs, &summary.cells);
+    let groups = group_violations(runs, cells);
     let mut chosen =
         Vec::from_iter(groups.iter().filter_map(|group| MinimisedRun::of_kind(group, minimised)));
-    chosen.retain(|short| short.result.is_minimal);
+    chosen.retain(|short| short.is_minimal);
     let add_needs = |run: &Run<'a>| match chosen.iter().find(|short| short.describes(run)) {
-        Some(&short) => Run { needs: Some(&short.result.needs), ..*run },
+        Some(&short) => Run { needs: Some(&short.needs), ..*run },
         None => *run,
     };
     runs.iter().map(add_needs).collect()

@@ -9,8 +9,8 @@
 //! |---|---|
 //! | `plan` | lists the runs and assigns them to shards |
 //! | `log` | the files of a campaign |
-//! | `summary` | the verdict, and violations grouped by kind |
-//! | `triaged` | the summary with violations grouped by their evidence |
+//! | `summary` | the verdict, and the counts of the runs |
+//! | `kinds` | the violations, grouped by their evidence |
 //! | `basis`, `earlier_runs` | what each run tested, and which earlier runs still count |
 //! | `tally` | the untested runs, and the runs' warnings |
 //! | `survey` | the kinds of violation in a range of simulated seeds, which has no log |
@@ -24,6 +24,7 @@
 pub mod basis;
 pub mod earlier_runs;
 pub mod entries_file;
+pub mod kinds;
 pub mod log;
 pub mod minimised;
 mod missing_shards;
@@ -32,4 +33,3 @@ pub mod summary;
 pub mod survey;
 pub mod tally;
 pub mod trend;
-pub mod triaged;

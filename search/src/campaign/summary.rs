@@ -5,19 +5,20 @@ use std::collections::BTreeMap;
 use std::num::NonZero;
 use std::path::Path;
 
-use rashomon_harness::internal::judge::signature::Signature;
 use serde::{Deserialize, Serialize};
 
+use super::kinds::{self, Identified, Kind};
 use super::log::{Loaded, LogError, write_shard_summary};
-use super::plan::{Plan, Shard, Slot};
-use super::trend::{Past, Trend};
-use crate::campaign::plan::Part;
-use crate::comparison::hierarchy::Interval;
+use super::minimised::MinimisedRun;
+use super::plan::{Part, Plan, Shard, Slot};
+use super::tally::Tally;
+use super::trend::Past;
 use crate::comparison::plan::Mode;
-use crate::triage::groups;
+use crate::triage::evidence::Line;
 use crate::triage::groups::Run;
-use crate::triage::identity::Identity;
+use crate::triage::known::KnownIssues;
 use crate::triage::record::{Cell, Ending, Record};
+use crate::triage::waived::Leftovers;
 
 /// Number of runs with each outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -104,28 +105,6 @@ impl Example {
     }
 }
 
-/// All violations of one store that have the same cause.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct Kind {
-    /// The store's name, with its planted bug if any.
-    pub system: String,
-    /// The violated guarantee and the anomaly.
-    #[serde(flatten)]
-    pub signature: Signature,
-    /// Number of runs with this kind of violation.
-    pub violations: u64,
-    /// Number of this store's runs that ended VALID or VIOLATION.
-    pub runs: u64,
-    /// The 95 % confidence interval of `violations / runs`.
-    pub rate: Option<Interval>,
-    /// An example: the run that was minimised, or else the first that has a counterexample, if any does.
-    pub first: Example,
-    /// The change since an earlier campaign, if one was given for comparison.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub trend: Option<Trend>,
-}
-
 /// A group of inconclusive runs with the same store and outcome.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -141,7 +120,7 @@ pub struct InconclusiveRuns {
 }
 
 /// The combined result of a campaign.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Summary {
     /// Version of the file format.
@@ -170,6 +149,18 @@ pub struct Summary {
     /// Kinds of violation that an earlier campaign found but this one did not.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub past: Vec<Past>,
+    /// What identifies each of `kinds`, in the same order.
+    #[serde(rename = "findings", skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(feature = "schema", schemars(skip))]
+    pub identified: Vec<Identified>,
+    /// What did not affect the verdict.
+    #[serde(flatten)]
+    #[cfg_attr(feature = "schema", schemars(skip))]
+    pub leftovers: Leftovers,
+    /// The untested runs, and the runs' warnings.
+    #[serde(flatten)]
+    #[cfg_attr(feature = "schema", schemars(skip))]
+    pub tally: Tally,
 }
 
 impl Summary {
@@ -221,20 +212,45 @@ impl Summary {
         let verdict = runs.iter().map(counted).fold(best_possible, Ending::max);
         let without_evidence =
             Vec::from_iter(runs.values().map(|record| Run { record, evidence: None, needs: None }));
-        let groups = group_violations(&without_evidence, &cells);
-        Summary {
+        let summary = Summary {
             schema: Self::SCHEMA,
             verdict,
             manner: plan.manner,
             seeds: [plan.first, plan.last],
             planned: planned.iter().sum(),
             counts,
-            kinds: groups.into_iter().map(|group| group.kind).collect(),
+            kinds: Vec::new(),
             doubts: group_inconclusive_runs(runs),
             cells,
             missing: Vec::new(),
             past: Vec::new(),
+            identified: Vec::new(),
+            leftovers: Leftovers::default(),
+            tally: Tally::default(),
+        };
+        summary.with_evidence(&without_evidence, &KnownIssues::default(), &[])
+    }
+
+    /// Groups the violations by the evidence of the `runs`, and by the results of minimising some of
+    /// them. Known issues count as valid runs.
+    #[must_use]
+    pub fn with_evidence(
+        mut self,
+        runs: &[Run<'_>],
+        known: &KnownIssues,
+        minimised: &[MinimisedRun],
+    ) -> Self {
+        (self.kinds, self.identified) =
+            kinds::describe(runs, &self.cells, minimised).into_iter().unzip();
+        for row in &mut self.cells {
+            let own = runs.iter().filter(|run| run.record.cell == row.cell);
+            row.known = NonZero::new(own.filter(|run| run.has_only_known_issues()).count() as u64);
         }
+        // A hunt's reruns are not among its runs, but their violations count.
+        if !self.kinds.is_empty() {
+            self.verdict = Ending::Violation;
+        }
+        Summary { leftovers: Leftovers::of(runs, known), tally: Tally::of(runs), ..self }
     }
 
     /// Returns the number of planned runs that were not executed. That is 0 for a hunt, which has
@@ -267,7 +283,12 @@ pub(crate) fn runs_of_shard<'a>(
     shard_records_by_slot(plan, shard, records).into_values().collect()
 }
 
-pub(super) fn shard_records_by_slot<'a, T: Borrow<Record>>(
+/// Returns the line of each run of `shard` that has one, in the order of the plan.
+pub fn lines_of_shard<'a>(plan: &Plan, shard: Shard, lines: &'a [Line]) -> Vec<&'a Line> {
+    shard_records_by_slot(plan, shard, lines).into_values().collect()
+}
+
+fn shard_records_by_slot<'a, T: Borrow<Record>>(
     plan: &Plan,
     shard: Shard,
     records: &'a [T],
@@ -299,56 +320,6 @@ fn records_by_slot<'a, T: Borrow<Record>>(plan: &Plan, lines: &'a [T]) -> BTreeM
         }
     }
     runs
-}
-
-/// One kind of violation, and the runs that have it.
-pub(super) struct KindRuns<'a> {
-    pub(super) kind: Kind,
-    pub(super) identity: Identity,
-    /// All runs of the kind, in order.
-    pub(super) runs: Vec<Run<'a>>,
-}
-
-/// Groups the violations of each store, and lists the most frequent kind first.
-pub(super) fn group_violations<'a>(runs: &[Run<'a>], cells: &[Row]) -> Vec<KindRuns<'a>> {
-    let mut systems: BTreeMap<String, Vec<Run<'a>>> = BTreeMap::new();
-    runs.iter().for_each(|run| systems.entry(run.record.cell.system()).or_default().push(*run));
-    let mut kinds = Vec::new();
-    for (system, runs) in systems {
-        for group in groups::group(&runs) {
-            let worst = group.worst_runs.iter().map(|index| runs[*index]);
-            let first =
-                worst.min_by_key(|it| it.record.proof.is_empty()).expect("a group has runs");
-            let why = first.evidence.and_then(|it| group.identity.why_in(it));
-            let why = why.filter(|_| first.record.proof.is_empty()).unwrap_or(&first.record.why);
-            // A hunt's reruns are evidence, but are not among its runs.
-            let members = Vec::from_iter(group.runs.iter().map(|index| runs[*index]));
-            let counted = members.iter().filter(|run| !run.record.is_rerun());
-            let (violations, runs) =
-                (counted.count().max(1) as u64, conclusive_runs(cells, &system));
-            let signature = group.identity.signature_in(first.record);
-            let kind = Kind {
-                system: system.clone(),
-                signature: signature.clone(),
-                violations,
-                runs,
-                rate: Interval::of(violations, runs),
-                first: Example { why: why.to_owned(), ..Example::of(first.record) },
-                trend: None,
-            };
-            kinds.push(KindRuns { kind, identity: group.identity, runs: members });
-        }
-    }
-    let order =
-        |it: &Kind| (std::cmp::Reverse(it.violations), it.system.clone(), it.signature.clone());
-    kinds.sort_by_cached_key(|group| order(&group.kind));
-    kinds
-}
-
-/// Returns the number of runs of `system` that ended VALID or VIOLATION.
-pub(super) fn conclusive_runs(cells: &[Row], system: &str) -> u64 {
-    let rows = cells.iter().filter(|row| row.cell.system() == system);
-    rows.map(|row| row.counts.valid + row.counts.violations).sum()
 }
 
 fn group_inconclusive_runs(runs: &BTreeMap<Slot, &Record>) -> Vec<InconclusiveRuns> {
@@ -461,7 +432,8 @@ mod tests {
             shards.rev().flat_map(|shard| plan.slots(shard).map(record)).collect();
         let whole: Vec<Record> = plan.slots(Shard::WHOLE).map(record).collect();
         let merged = Summary::merged(&Loaded { plan: plan.clone(), records, complete });
-        assert_eq!(merged, Summary::of(&plan, Shard::WHOLE, &whole));
+        let json = |summary: &Summary| serde_json::to_value(summary).unwrap();
+        assert_eq!(json(&merged), json(&Summary::of(&plan, Shard::WHOLE, &whole)));
 
         let lost = Shard { index: 3, count };
         let left = (1..=count).filter(|index| *index != 3).map(|index| Shard { index, count });

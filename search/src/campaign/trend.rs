@@ -6,7 +6,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::summary::{Kind, Row, Summary, conclusive_runs};
+use super::kinds::{Kind, conclusive_runs};
+use super::summary::{Row, Summary};
 
 /// The status of a kind of violation, compared with an earlier campaign.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,18 +60,16 @@ const MAX_MISS_PROBABILITY: f64 = 0.05;
 
 impl Summary {
     /// Marks each kind of violation as new, ongoing or gone by comparing this summary with the
-    /// earlier summary `before`. `is_same` compares two kinds of violation of one store, given their
-    /// indices in this summary and in `before`.
-    pub(super) fn against_by(
-        mut self,
-        before: &Summary,
-        is_same: impl Fn(usize, usize) -> bool,
-    ) -> Self {
+    /// earlier summary `before`.
+    #[must_use]
+    pub fn against(mut self, before: &Summary) -> Self {
         let mut is_found = vec![false; before.kinds.len()];
         for (now, kind) in self.kinds.iter_mut().enumerate() {
             kind.trend = Some(Trend::New);
             for (old, earlier) in before.kinds.iter().enumerate() {
-                if earlier.system == kind.system && is_same(now, old) {
+                if earlier.system == kind.system
+                    && self.identified[now].identity.is_same(&before.identified[old].identity)
+                {
                     (kind.trend, is_found[old]) = (Some(Trend::Ongoing), true);
                 }
             }
@@ -130,16 +129,11 @@ mod tests {
         Summary::of(plan, Shard::WHOLE, &plan.slots(Shard::WHOLE).map(run).collect::<Vec<_>>())
     }
 
-    fn against(now: Summary, before: &Summary) -> Summary {
-        let kinds = now.kinds.clone();
-        now.against_by(before, |new, old| kinds[new].signature == before.kinds[old].signature)
-    }
-
     #[test]
     fn violation_is_gone_only_if_a_miss_is_unlikely() {
         let none = u64::MAX;
         let now = |stores: &[&str], seeds, every, before: &Summary| {
-            against(summary_with_violations(&plan(stores, seeds), every), before)
+            summary_with_violations(&plan(stores, seeds), every).against(before)
         };
         let often = summary_with_violations(&plan(&["raft"], 100), 10);
         let seldom = summary_with_violations(&plan(&["raft"], 100), 100);
@@ -154,7 +148,7 @@ mod tests {
         assert_eq!(past(now(&["paxos"], 100, none, &often)), [Trend::Untested]);
         let mut other = plan(&["raft"], 1000);
         other.parts[0].cell.workload = "set".into();
-        let other = against(summary_with_violations(&other, none), &often);
+        let other = summary_with_violations(&other, none).against(&often);
         assert_eq!(past(other), [Trend::Untested], "runs of another workload do not count");
     }
 }

@@ -152,6 +152,13 @@ impl SharedPlan {
             client_links: !self.roam,
             trace_nodes: false,
             memory_limit_mib: None,
+            recovery_timeout_ms: None,
+            awaits_failovers: true,
+            // The majority rule takes nodes away, which would distort the measurements.
+            requires_majority: false,
+            unstated_clocks: false,
+            fault_targets: Vec::new(),
+            without_namespaces: false,
             seed,
             operations: self.workload.custom().is_none().then_some(operations),
             faults: FaultPlan::Given(schedule),

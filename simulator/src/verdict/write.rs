@@ -11,7 +11,6 @@ use rashomon_checker::internal::history::event::Event;
 use rashomon_checker::internal::history::formats::jsonl;
 use rashomon_checker::internal::verdict::finding::FindingKind;
 use rashomon_harness::internal::events::fault_log;
-use rashomon_harness::internal::plan::file::PlanFile;
 use rashomon_harness::internal::results::messages::MessageLine;
 use rashomon_harness::run::run_dir::RunDir;
 
@@ -89,7 +88,7 @@ impl CheckedRun {
             let path = path.display().to_string();
             move |error| WriteError(path, error)
         };
-        let written = PlanFile::new(self.judged.results.plan.clone(), None).write(directory);
+        let written = self.judged.results.plan.write(directory);
         written.map_err(failed(&directory.plan()))?;
         let scenario = directory.path().join("scenario.toml");
         fs::write(&scenario, ScenarioFile::text(&self.scenario)).map_err(failed(&scenario))?;

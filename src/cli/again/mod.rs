@@ -11,9 +11,10 @@ use rashomon_campaign::internal::options::RecoveryTimeout;
 use rashomon_checker::consistency::Clocks;
 use rashomon_checker::internal::common::text::one_line;
 use rashomon_harness::internal::migrate;
-use rashomon_harness::internal::plan::file::{PlanFile, PlanFileError};
+use rashomon_harness::internal::plan::file::PlanFileError;
 use rashomon_harness::internal::planning::capabilities::Capabilities;
 use rashomon_harness::internal::run_files::inputs::restoring::{RestoreOptions, restore_with};
+use rashomon_harness::plan::Plan;
 use rashomon_harness::plan::WorkloadName;
 use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
@@ -142,12 +143,12 @@ pub(super) fn run(arguments: &AgainArguments) -> Exit {
             Ok(store) => store,
             Err(error) => return fail(Exit::Usage, &*error),
         };
-        stored.plan.store = store.0.name();
+        stored.store = store.0.name();
     }
     if let Some(clocks) = arguments.clocks {
         stored.state_clocks(clocks);
     }
-    let plan = &stored.plan;
+    let plan = &stored;
     // Print warnings only inside the sandbox. Entering it re-executes the command, so anything
     // printed earlier would appear twice.
     enter_sandbox(&[&*store.0], plan.faults.needs_disks(), &output.out).unwrap_or_else(|| {
@@ -159,10 +160,10 @@ pub(super) fn run(arguments: &AgainArguments) -> Exit {
             );
         }
         print_commands_to_be_executed(&store, plan.workload);
-        let timeout = arguments.recovery.timeout.or(stored.recovery_timeout());
+        let timeout = arguments.recovery.timeout;
         let capabilities = Capabilities::of(&*store.0, Some(plan.nodes)).ok();
         let waiver = capabilities.filter(|_| is_compared).and_then(|it| it.comparison_waiver(plan));
-        let execute = || execute_plan(&*store.0, plan, &output, |runner| runner.recovery_timeout(timeout).timed_like(&stored).waive(waiver));
+        let execute = || execute_plan(&*store.0, plan, &output, |runner| runner.recovery_timeout(timeout).waive(waiver));
         arguments.repeat.map_or_else(execute, |limit| repeat_until_violation(limit, &output.out, output.junit.as_deref(), execute))
     })
 }
@@ -221,7 +222,7 @@ pub(super) fn read_plan(
     file: &Path,
     run: Option<&RunDir>,
     out: &mut PathBuf,
-) -> Result<(SelectedStore, PlanFile, Vec<String>), Box<dyn Error>> {
+) -> Result<(SelectedStore, Plan, Vec<String>), Box<dyn Error>> {
     read_plan_with(file, run, out, RestoreOptions::default())
 }
 
@@ -230,19 +231,19 @@ fn read_plan_with(
     run: Option<&RunDir>,
     out: &mut PathBuf,
     mut options: RestoreOptions,
-) -> Result<(SelectedStore, PlanFile, Vec<String>), Box<dyn Error>> {
-    let mut stored = PlanFile::read(file)?;
+) -> Result<(SelectedStore, Plan, Vec<String>), Box<dyn Error>> {
+    let (mut stored, unknown_keys) = Plan::read(file)?;
     let ignored = |key| format!("{}: the unknown key `{key}` is ignored", file.display());
-    let mut warnings: Vec<String> = stored.unknown_keys().map(ignored).collect();
+    let mut warnings: Vec<String> = unknown_keys.into_iter().map(ignored).collect();
     if let Some(run) = run {
         require_selectable_store(run)?;
         options.unpack_in = Some(out.clone());
-        let restored = restore_with(run, &stored.plan.store, &options)?;
+        let restored = restore_with(run, &stored.store, &options)?;
         if !restored.missing_binaries.is_empty() {
             let missing = restored.missing_binaries.join("\n  ");
             return Err(format!("the run needs a file that it does not contain: {missing}").into());
         }
-        stored.plan.store = restored.store;
+        stored.store = restored.store;
         warnings.extend(restored.warnings);
         let is_elsewhere =
             |directory: &PathBuf| env::current_dir().is_ok_and(|it| it != *directory);
@@ -252,9 +253,9 @@ fn read_plan_with(
                 .map_err(|error| format!("cannot change to {}: {error}", directory.display()))?;
         }
     }
-    let store: SelectedStore = stored.plan.store.parse()?;
+    let store: SelectedStore = stored.store.parse()?;
     let in_file = |error| format!("{}: {error}", file.display());
     warnings.extend(stored.follow_nodes(&*store.0).map_err(in_file)?);
-    stored.plan.validate(&*store.0).map_err(in_file)?;
+    stored.validate(&*store.0).map_err(in_file)?;
     Ok((store, stored, warnings))
 }

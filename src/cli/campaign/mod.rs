@@ -24,7 +24,7 @@ use rashomon_report::internal::summary::campaign as report;
 use rashomon_report::internal::summary::page::Stage;
 use rashomon_search::campaign::log::{Loaded, LogError};
 use rashomon_search::campaign::plan::Shard;
-use rashomon_search::campaign::triaged::Triaged;
+use rashomon_search::campaign::summary::Summary;
 use rashomon_search::triage::evidence::Line;
 use rashomon_search::triage::known::KnownIssues;
 use rashomon_search::triage::record::Ending;
@@ -194,7 +194,7 @@ pub(super) fn write_junit(path: Option<&Path>, runs: &[&Line], verdict: Ending, 
 fn run_campaign(
     arguments: &CampaignArguments,
     settings: &CampaignSettings,
-    baseline: Option<&Triaged>,
+    baseline: Option<&Summary>,
 ) -> Result<Exit, Failure> {
     let directory =
         prepare_output_directory(arguments.out.as_deref(), Path::new("runs"), "campaign")?;
@@ -203,13 +203,13 @@ fn run_campaign(
     campaign.earlier_runs.reuse_notes(shard).iter().for_each(|note| print_stderr!("{note}"));
     let runtime = InterruptibleRuntime::start()?;
     let progress = Progress::begin(&settings.plan, shard, &directory);
-    let CampaignResult { stored, triaged, stage, saved, .. } =
+    let CampaignResult { stored, summary, stage, saved, .. } =
         campaign.run(runtime.environment(&progress))?;
     let signal = runtime.signal_exit_code().filter(|_| stage == Stage::Interrupted);
     // A shard has only some of the results, so the index page of a sharded campaign is written by
     // `rashomon merge`.
     let wider = with_earlier_violations(&stored, &directory, settings.known.clone());
-    let (on_page, its_runs) = wider.as_ref().map_or((&triaged, &stored), |(all, runs)| (all, runs));
+    let (on_page, its_runs) = wider.as_ref().map_or((&summary, &stored), |(all, runs)| (all, runs));
     let write_page = || pages::write_index(&directory, on_page, baseline, its_runs, stage);
     let page = (shard == Shard::WHOLE).then(write_page).flatten();
     if let Err(error) = &saved {
@@ -218,17 +218,17 @@ fn run_campaign(
     if signal.is_some() || saved.is_err() {
         print_stderr!("to resume, repeat the command with --out {}", quote(directory.display()));
     }
-    if on_page.summary.verdict != triaged.summary.verdict {
+    if on_page.verdict != summary.verdict {
         print_stderr!(
             "warning: the directory's verdict is {}, because of earlier runs that this command left \
              out; see `rashomon report {}`",
-            on_page.summary.verdict.as_str(),
+            on_page.verdict.as_str(),
             quote(directory.display()),
         );
     }
     // Print the summary even if it could not be saved.
     let place = Place { directory: &directory, has_all_runs: shard == Shard::WHOLE, page };
-    let mut exit = arguments.summary_options.print(triaged, baseline, &stored, place);
+    let mut exit = arguments.summary_options.print(summary, baseline, &stored, place);
     if signal.is_none() && !arguments.summary_options.known.is_given() {
         for bug in &arguments.options.bug {
             let runs =
@@ -251,7 +251,7 @@ fn with_earlier_violations(
     stored: &Stored,
     directory: &Path,
     known: KnownIssues,
-) -> Option<(Triaged, Stored)> {
+) -> Option<(Summary, Stored)> {
     if stored.uncounted.is_empty() {
         return None;
     }
@@ -290,7 +290,7 @@ impl SummaryOptions {
     }
 
     /// Loads the summary of the `--against` campaign, if any.
-    pub(super) fn baseline(&self) -> Result<Option<Triaged>, Failure> {
+    pub(super) fn baseline(&self) -> Result<Option<Summary>, Failure> {
         let read = |directory: &PathBuf| {
             let paths = std::slice::from_ref(directory);
             let (stored, summary) =
@@ -303,12 +303,12 @@ impl SummaryOptions {
     /// Outputs `summary` in every requested format, and returns the exit code.
     pub(super) fn print(
         &self,
-        summary: Triaged,
-        baseline: Option<&Triaged>,
+        summary: Summary,
+        baseline: Option<&Summary>,
         stored: &Stored,
         place: Place<'_>,
     ) -> Exit {
-        let summary = baseline.into_iter().fold(summary, Triaged::against);
+        let summary = baseline.into_iter().fold(summary, Summary::against);
         let mut view = rashomon_report::internal::summary::campaign::view::view(
             &summary,
             Some(&place.directory.display().to_string()),
@@ -325,7 +325,7 @@ impl SummaryOptions {
         } else if self.markdown {
             print(view.markdown(look().detail));
         }
-        let verdict = summary.summary.verdict;
+        let verdict = summary.verdict;
         Exit::from(verdict).worst(write_junit(
             self.junit.as_deref(),
             &stored.runs(),

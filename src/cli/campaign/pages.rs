@@ -7,7 +7,7 @@ use rashomon_campaign::internal::runner::stored::Stored;
 use rashomon_report::internal::summary::SummaryView;
 use rashomon_report::internal::summary::campaign::view::view;
 use rashomon_report::internal::summary::page::Stage;
-use rashomon_search::campaign::triaged::Triaged;
+use rashomon_search::campaign::summary::Summary;
 
 /// Returns the stage at which the runs ended.
 pub(in crate::cli) fn last_stage(is_interrupted: bool) -> Stage {
@@ -17,12 +17,12 @@ pub(in crate::cli) fn last_stage(is_interrupted: bool) -> Stage {
 /// Writes the page of the campaign `stored`, and returns its path.
 pub(in crate::cli) fn write_index(
     directory: &Path,
-    summary: &Triaged,
-    baseline: Option<&Triaged>,
+    summary: &Summary,
+    baseline: Option<&Summary>,
     stored: &Stored,
     stage: Stage,
 ) -> Option<PathBuf> {
-    let summary = baseline.into_iter().fold(summary.clone(), Triaged::against);
+    let summary = baseline.into_iter().fold(summary.clone(), Summary::against);
     let mut view = view(&summary, None);
     stored.note_earlier_plans(&mut view);
     write_page(directory, &view, stored, stage)

@@ -247,7 +247,7 @@ fn run_hunt(arguments: &HuntArguments, stores: Stores, space: Space) -> Result<E
     stored.uncounted = earlier_runs.uncounted_violations(&stored.plan);
     let summary = Summary::of(&stored.plan, shard, &stored.records());
     let saved = written.and_then(|()| match signal {
-        None => stored.triage(summary.clone(), shard).summary.complete(&directory, shard),
+        None => stored.triage(summary.clone(), shard).complete(&directory, shard),
         Some(_) => Ok(()),
     });
     if let Err(error) = &saved {

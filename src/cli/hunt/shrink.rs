@@ -39,7 +39,7 @@ pub(in crate::cli) fn run(run: &Path, budget: Duration, json: bool) -> Exit {
             return Exit::Usage;
         }
     };
-    let plan = &stored.plan;
+    let plan = &stored;
     let Some(signature) = Signature::of(&results) else {
         print_stderr!("no violation: there is nothing to shrink");
         return Exit::Valid;

@@ -13,8 +13,8 @@ use rashomon_report::internal::summary::page::Stage;
 use rashomon_search::campaign::earlier_runs::EarlierRuns;
 use rashomon_search::campaign::log::{Loaded, LogError};
 use rashomon_search::campaign::plan::Shard;
-use rashomon_search::campaign::summary::Summary;
 use rashomon_search::triage::record::Ending;
+use serde::Deserialize;
 
 use crate::cli::campaign::{Place, SummaryOptions, pages};
 use crate::cli::hunt::output::{report_hunt, write_findings};
@@ -209,8 +209,12 @@ pub(super) fn page_of(directory: &Path) -> Result<Option<MergedPage>, Failure> {
 /// Returns whether the summary that was saved in `directory` after the last run has no violation.
 /// If the known issues were not saved, that is the only trace of `--known`.
 fn ended_without_violation(directory: &Path) -> bool {
+    #[derive(Deserialize)]
+    struct Saved {
+        verdict: Ending,
+    }
     let text = fs::read(directory.join("summary.json")).unwrap_or_default();
-    serde_json::from_slice(&text).is_ok_and(|saved: Summary| saved.verdict != Ending::Violation)
+    serde_json::from_slice(&text).is_ok_and(|saved: Saved| saved.verdict != Ending::Violation)
 }
 
 /// Returns the directories to search for results: `directory` and, unless it holds a campaign, its

@@ -5,7 +5,7 @@ use std::thread;
 use std::time::Duration;
 
 use rashomon_campaign::internal::runner::stored::Stored;
-use rashomon_report::internal::summary::campaign::triaged_text;
+use rashomon_report::internal::summary::campaign::summary_text;
 use rashomon_search::campaign::log::Loaded;
 use rashomon_search::campaign::plan::Shard;
 use serde_json::Value;
@@ -184,15 +184,15 @@ fn a_kind_keeps_its_title_if_its_minimised_run_has_another_symptom() {
     let directories = [dir.path().join("out")];
     let loaded = Loaded::read(&directories[0]).unwrap();
     let (stored, summary) = Stored::read(loaded, &directories, Default::default()).unwrap();
-    let mut triaged = stored.triage(summary, Shard::WHOLE);
+    let mut summary = stored.triage(summary, Shard::WHOLE);
 
-    let short = triaged.findings[0].minimised_run.as_mut().expect("the example is minimised");
-    let mut other = short.result.violation.clone();
+    let short = summary.identified[0].minimised_run.as_mut().expect("the example is minimised");
+    let mut other = short.violation.clone();
     other.cause = "lost-write".into();
     let ending = format!(", minimised to {other}, in ");
     short.other_symptom = Some(other);
-    let text = triaged_text(&triaged, "out");
-    assert!(text.contains(&format!(": {}{ending}", triaged.findings[0].title)), "{text}");
+    let text = summary_text(&summary, "out");
+    assert!(text.contains(&format!(": {}{ending}", summary.identified[0].title)), "{text}");
 }
 
 #[test]

@@ -22,6 +22,7 @@ const WORKLOAD_END: u64 = 2_000 * MS;
 const GIVE_UP: u64 = WORKLOAD_END + 3_000 * MS;
 const NEVER: u64 = u64::MAX;
 const MISSING_TABLE: &str = "n1 no longer has the table";
+const PANIC: &str = "n1 exited: panic: x\npanic: x";
 
 struct Crashed {
     /// The time from which n2 and n3 must have every write.
@@ -43,6 +44,7 @@ impl ClusterBehaviour for Crashed {
             why @ MISSING_TABLE => {
                 Err(Unsettled { kind: Obstacle::DataLost, why: why.into(), state: 0 })
             }
+            why @ PANIC => Err(Unsettled { kind: Obstacle::Unhealthy, why: why.into(), state: 0 }),
             why => Err(Unsettled { why: why.into(), state: 0, ..Unsettled::default() }),
         }
     }
@@ -115,7 +117,7 @@ fn a_run_can_stop_waiting_at_any_moment() {
 fn a_failed_final_read_is_explained_by_missing_data_or_a_fatal_error() {
     for (reason, expected) in [
         (MISSING_TABLE, MISSING_TABLE),
-        ("n1 exited: panic: x\npanic: x", "n1 exited: panic: x\npanic: x"),
+        (PANIC, PANIC),
         ("n1 does not answer", "read x0 fails at n1: refused"),
     ] {
         let mut cluster = Crashed { caught_up_at: 0, gives_up_at: NEVER, reason };

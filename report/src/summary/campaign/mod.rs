@@ -10,9 +10,9 @@ use std::path::Path;
 
 use rashomon_harness::internal::text::figures::{count, many};
 use rashomon_harness::run::run_dir::RunDir;
+use rashomon_search::campaign::kinds::Kind;
 use rashomon_search::campaign::plan::Shard;
-use rashomon_search::campaign::summary::{Kind, Row, Summary};
-use rashomon_search::campaign::triaged::Triaged;
+use rashomon_search::campaign::summary::{Row, Summary};
 use rashomon_search::triage::checks::CheckReport;
 use rashomon_search::triage::evidence::{Evidence, Line};
 use rashomon_search::triage::record::{Cell, Ending, Record};
@@ -30,13 +30,13 @@ pub fn table(cells: &[Row]) -> String {
 }
 
 /// Formats a campaign's summary for the terminal. `place` is the campaign's directory.
-pub fn triaged_text(triaged: &Triaged, place: &str) -> String {
-    view(triaged, Some(place)).to_styled(&Look::default()).into_ansi()
+pub fn summary_text(summary: &Summary, place: &str) -> String {
+    view(summary, Some(place)).to_styled(&Look::default()).into_ansi()
 }
 
 /// Summarises the campaign's result in one line.
 pub(crate) fn sentence(summary: &Summary) -> String {
-    let (counts, mut text) = (summary.counts, headline(&summary.into()));
+    let (counts, mut text) = (summary.counts, headline(summary));
     // The headline then counts only the valid runs.
     if summary.kinds.is_empty() && (1..counts.runs()).contains(&counts.valid) {
         let _ =
@@ -46,7 +46,7 @@ pub(crate) fn sentence(summary: &Summary) -> String {
 }
 
 /// Says what the campaign found. Runs without a verdict do not count as free of violations.
-fn headline(Triaged { summary, leftovers, .. }: &Triaged) -> String {
+fn headline(summary: &Summary) -> String {
     let (counts, runs) = (summary.counts, many(summary.counts.runs() as usize, "run"));
     let mut text = match summary.kinds.len() {
         0 if counts.valid == 0 => format!("no verdict in {runs}"),
@@ -56,7 +56,8 @@ fn headline(Triaged { summary, leftovers, .. }: &Triaged) -> String {
             format!("{violations} of {} in {runs}", many(kinds, "kind"))
         }
     };
-    let known_issues = leftovers.waived.iter().filter(|waived| waived.is_known_issue).count();
+    let known_issues =
+        summary.leftovers.waived.iter().filter(|waived| waived.is_known_issue).count();
     if known_issues > 0 {
         let _ = write!(text, ", apart from {}", many(known_issues, "known issue"));
     }
@@ -255,7 +256,7 @@ mod tests {
     #[test]
     fn violations_of_one_kind_are_reported_once() {
         let (plan, records) = sample_campaign();
-        let text = triaged_text(&(&Summary::of(&plan, Shard::WHOLE, &records)).into(), "out");
+        let text = summary_text(&Summary::of(&plan, Shard::WHOLE, &records), "out");
         let lines: Vec<&str> = text.lines().collect();
         assert!(lines.contains(&"raft with stale|read   7 ok  3 ✗   10 ok"), "{text}");
         assert!(lines.contains(&"paxos                  9 ok  1 !"), "{text}");
@@ -293,7 +294,7 @@ mod tests {
         let (plan, mut records) = sample_campaign();
         records[0].ending = Ending::Infrastructure;
         records[0].why = format!("{}\n  ValueError: abc", "a long path ".repeat(30));
-        let text = triaged_text(&(&Summary::of(&plan, Shard::WHOLE, &records)).into(), "");
+        let text = summary_text(&Summary::of(&plan, Shard::WHOLE, &records), "");
         assert!(text.contains(" …\n             ValueError: abc\n"), "{text}");
     }
 
@@ -302,7 +303,7 @@ mod tests {
         let (plan, records) = sample_campaign();
         let mut summary = Summary::of(&plan, Shard::WHOLE, &records);
         summary.kinds[0].first.run = Some("run#4".into());
-        let page = view(&(&summary).into(), None).page();
+        let page = view(&summary, None).page();
         for expected in [
             "3 violations of 1 kind in 30 runs",
             "<td>7 ok, 3 ✗</td>",
@@ -319,7 +320,7 @@ mod tests {
     fn markdown_and_junit_include_every_result() {
         let (plan, records) = sample_campaign();
         let summary = Summary::of(&plan, Shard::WHOLE, &records);
-        let text = view(&(&summary).into(), None).markdown(Detail::Normal);
+        let text = view(&summary, None).markdown(Detail::Normal);
         assert!(text.contains("| raft with stale\\|read | 7 ok  3 ✗ | 10 ok |"), "{text}");
         assert!(text.contains("```text\nexample    seed 4: process 1 read <5>"), "{text}");
         let xml = junit(&records.iter().collect::<Vec<_>>());

@@ -3,10 +3,11 @@
 use std::path::Path;
 
 use rashomon_harness::internal::text::figures::{count, many};
+use rashomon_search::campaign::kinds::Identified;
+use rashomon_search::campaign::kinds::Kind;
 use rashomon_search::campaign::minimised::MinimisedRun;
-use rashomon_search::campaign::summary::Kind;
+use rashomon_search::campaign::summary::Summary;
 use rashomon_search::campaign::trend::{Past, Trend};
-use rashomon_search::campaign::triaged::{Identified, Triaged};
 
 use super::{headline, remarks};
 use crate::comparison::format_interval;
@@ -17,23 +18,23 @@ use crate::summary::{Note, SummaryView, Topic, leftovers, tally};
 
 /// Returns the summary of a campaign. The paths of reports start with the directory `place`, or
 /// else are relative to the campaign's directory.
-pub fn view(triaged: &Triaged, place: Option<&str>) -> SummaryView {
-    let (summary, left) = (&triaged.summary, &triaged.leftovers);
+pub fn view(summary: &Summary, place: Option<&str>) -> SummaryView {
+    let left = &summary.leftovers;
     let place = Path::new(place.unwrap_or_default());
-    let mut view = SummaryView::new(summary.verdict, &summary.counts, &triaged.tally);
+    let mut view = SummaryView::new(summary.verdict, &summary.counts, &summary.tally);
     let [first, last] = summary.seeds;
     view.title = "campaign".into();
     view.extent = format!("{} campaign, seeds {first} to {last}", summary.manner.as_str());
-    view.headline = headline(triaged);
+    view.headline = headline(summary);
     view.sentence += &remarks(summary);
     view.outcomes = Some(OutcomeGrid::of(&summary.cells));
     if summary.kinds.is_empty() {
-        view.evidence = tally::evidence(&triaged.tally.tested);
+        view.evidence = tally::evidence(&summary.tally.tested);
     }
     for (index, kind) in summary.kinds.iter().enumerate() {
-        view.kinds.push(kind_entry(kind, triaged.findings.get(index), place));
+        view.kinds.push(kind_entry(kind, summary.identified.get(index), place));
     }
-    view.notes.extend(tally::error_notes(&summary.doubts, &triaged.tally));
+    view.notes.extend(tally::error_notes(&summary.doubts, &summary.tally));
     view.notes.extend(summary.past.iter().map(past_note));
     view.notes.extend(leftovers::notes(
         &left.waived,
@@ -51,7 +52,7 @@ fn report_path(place: &Path, run: &str) -> String {
 fn kind_entry(kind: &Kind, identified: Option<&Identified>, place: &Path) -> Entry {
     let Kind { system, signature, first, .. } = kind;
     let minimised = identified.and_then(|found| found.minimised_run.as_ref());
-    let short = minimised.filter(|short| !short.why.is_empty() && short.result.seed == first.seed);
+    let short = minimised.filter(|short| !short.why.is_empty() && short.seed == first.seed);
     let directory = first.run.as_ref().map(|run| place.join(run));
     let command = Fact::command_of_run(&first.command, directory.as_deref());
     let mut facts = match short {
@@ -77,14 +78,13 @@ fn kind_entry(kind: &Kind, identified: Option<&Identified>, place: &Path) -> Ent
                     )
                 }),
             ),
-            Fact::schedule(&short.result.steps, short.result.is_minimal),
-            Fact::command(&short.result.command),
+            Fact::schedule(&short.steps, short.is_minimal),
+            Fact::command(&short.command),
             command.labelled("whole run").into_detail(),
         ]);
     } else {
-        let describe = |short: &MinimisedRun| {
-            format!("only for {}: {}", short.result.violation, short.result.command)
-        };
+        let describe =
+            |short: &MinimisedRun| format!("only for {}: {}", short.violation, short.command);
         facts.extend([command, Fact::lines("minimised", minimised.map(describe))]);
     }
     facts.push(Fact::report(run.as_deref(), &|run| report_path(place, run)));
@@ -93,7 +93,7 @@ fn kind_entry(kind: &Kind, identified: Option<&Identified>, place: &Path) -> Ent
     if let Some(symptom) = other_symptom {
         title += &format!(", minimised to {symptom}");
     }
-    let drawn = other_symptom.or(short.map(|short| &short.result.violation)).unwrap_or(signature);
+    let drawn = other_symptom.or(short.map(|short| &short.violation)).unwrap_or(signature);
     let mut frequency = format_frequency(kind);
     if let Some(found) =
         identified.filter(|found| (found.runs_with_symptom as u64) < kind.violations)

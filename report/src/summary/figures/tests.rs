@@ -69,7 +69,7 @@ fn page_in(directory: &Path, plan: &Plan, lines: &[Line], stage: Stage) -> Strin
     let records = Vec::from_iter(lines.iter().take(20).map(|line| line.record.clone()));
     let summary = Summary::of(plan, Shard::WHOLE, &records);
     let runs = Runs::new(plan, &Vec::from_iter(lines), directory);
-    view(&(&summary).into(), None).page_with_runs(&runs, stage)
+    view(&summary, None).page_with_runs(&runs, stage)
 }
 
 fn page(plan: &Plan, lines: &[Line]) -> String {
@@ -229,6 +229,6 @@ fn a_distant_seed_does_not_enlarge_the_grid() {
     (plan.last, lines[1].record.seed) = (1 << 40, 1 << 40);
     let runs = Runs::new(&plan, &Vec::from_iter(&lines), Path::new("missing"));
     let summary = Summary::of(&self::plan(&["raft"], 2), Shard::WHOLE, &[]);
-    let page = view(&(&summary).into(), None).page_with_runs(&runs, Stage::Finished);
+    let page = view(&summary, None).page_with_runs(&runs, Stage::Finished);
     assert!(page.len() < PAGE_BYTES_MAX && page.contains("The grid has no room for the last"));
 }
