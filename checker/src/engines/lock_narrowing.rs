@@ -14,7 +14,7 @@ use crate::model::{Call, Specification};
 /// the counterexample shows it.
 const RECENT_UPDATES: usize = 8;
 
-/// See [`Specification::narrow`]. Returns `None` if the shrinker can do as well, because the operation
+/// See `Algorithms::narrow`. Returns `None` if the shrinker can do as well, because the operation
 /// that cannot be linearized depends on no old indeterminate one.
 pub(super) fn narrow<S: Specification>(
     lock: &S,
@@ -26,7 +26,9 @@ pub(super) fn narrow<S: Specification>(
     let mut before_stuck = calls.to_vec();
     before_stuck[stuck].ret = NEVER;
     let problem = Problem { specification: lock, start: &lock.init(), calls: &before_stuck };
-    let Outcome::Linearizable(order) = S::decide_with(Engine::Elements, &problem, budget)? else {
+    let Outcome::Linearizable(order) =
+        (S::ALGORITHMS.decide_with)(Engine::Elements, &problem, budget)?
+    else {
         return None;
     };
     // Acquires and releases alternate, so the lock is free before each even index.

@@ -54,7 +54,10 @@ pub(crate) fn decide<S: Specification>(
     problem: &Problem<'_, S>,
     budget: &Budget,
 ) -> Outcome<S::State> {
-    let fast = S::ENGINES.iter().find_map(|&engine| S::decide_with(engine, problem, budget));
+    let fast = S::ALGORITHMS
+        .engines
+        .iter()
+        .find_map(|&engine| (S::ALGORITHMS.decide_with)(engine, problem, budget));
     fast.unwrap_or_else(|| general::decide(problem, budget, false))
 }
 
@@ -76,10 +79,12 @@ pub(crate) fn decide_object<S: Specification>(
     (budget, patience): (&Budget, u64),
 ) -> Decision<S::State> {
     let problem = Problem { specification, start: &specification.init(), calls };
-    let fast =
-        S::ENGINES.iter().filter(|&&engine| requested.is_none_or(|requested| requested == engine));
+    let fast = S::ALGORITHMS
+        .engines
+        .iter()
+        .filter(|&&engine| requested.is_none_or(|requested| requested == engine));
     let decided = fast.copied().find_map(|engine| {
-        let outcome = S::decide_with(engine, &problem, budget)?;
+        let outcome = (S::ALGORITHMS.decide_with)(engine, &problem, budget)?;
         Some(Decision { engine, outcome })
     });
     match (decided, requested) {

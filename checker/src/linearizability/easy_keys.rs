@@ -32,7 +32,8 @@ pub(super) fn prove(
         let part = decode_key(history, key);
         let Part { specification, calls, .. } = &part;
         let problem = Problem { specification, start: &specification.init(), calls };
-        let decided = Kv::decide_with(Engine::Zones, &problem, &budget.for_object(calls.len()));
+        let decided =
+            (Kv::ALGORITHMS.decide_with)(Engine::Zones, &problem, &budget.for_object(calls.len()));
         let Some(Outcome::Linearizable(order)) = decided else { return Err(Box::new(part)) };
         let stopwatch = Stopwatch::new(is_timed);
         let accepted = stopwatch.time(|| witness::verify_part(history, &part, &order));

@@ -41,7 +41,7 @@ use cause::{Case, ProvenCause};
 use objects::cas_register::CasRegister;
 use objects::queue::Fifo;
 use objects::stack::Lifo;
-use problem::{Algorithms, Engine, Problem};
+use problem::Algorithms;
 use record::OperationRecord;
 
 /// A sequential specification of an object.
@@ -185,45 +185,9 @@ pub trait Specification: Debug + Send + Sync + Sized {
     /// The algorithms that this crate has for a built-in model.
     const ALGORITHMS: Algorithms<Self> = Algorithms::NONE;
 
-    /// Returns a smaller violation than `calls`, whose last completion is the violation. It must be
-    /// linearizable whenever `calls` is, but its operations may be simplified, such as a read of a set
-    /// without the irrelevant elements. `proof` lists operations that it should preferably consist of.
-    fn narrow(
-        &self,
-        calls: &[Call<Self::Operation>],
-        proof: &[OpId],
-        budget: &Budget,
-    ) -> Option<Vec<Call<Self::Operation>>> {
-        (Self::ALGORITHMS.narrow)(self, calls, proof, budget)
-    }
-
-    /// Whether [`narrow`](Self::narrow) instead returns operations whose results are impossible even
+    /// Whether the algorithm `narrow` returns operations whose results are impossible even
     /// if all other operations are indeterminate. They then have no order of their own to show.
     const NARROWS_TO_RESULTS: bool = false;
-
-    /// Tries a method that pays off only once the general search has stalled. An order that it returns is
-    /// replayed, and may be wrong. A violation must be certain, but need not be the earliest.
-    fn decide_hard_history(
-        problem: &Problem<'_, Self>,
-        budget: &Budget,
-    ) -> Option<problem::Outcome<Self::State>> {
-        (Self::ALGORITHMS.decide_hard_history)(problem, budget)
-    }
-
-    /// Specialised checking algorithms for this specification, fastest first. The general search is
-    /// always the fallback and need not be listed.
-    const ENGINES: &'static [Engine] = Self::ALGORITHMS.engines;
-
-    /// Checks `problem` for linearizability with one of the algorithms in [`Self::ENGINES`].
-    /// Returns `None` if that algorithm does not apply to these operations. The algorithm must
-    /// verify its preconditions rather than assume them.
-    fn decide_with(
-        engine: Engine,
-        problem: &Problem<'_, Self>,
-        budget: &Budget,
-    ) -> Option<problem::Outcome<Self::State>> {
-        (Self::ALGORITHMS.decide_with)(engine, problem, budget)
-    }
 
     /// Classifies a violation, if the operations prove a specific anomaly.
     fn diagnose(&self, _case: &Case<'_, Self::Operation>) -> Option<ProvenCause> {

@@ -139,15 +139,24 @@ type Decided<S> = Option<Outcome<<S as Specification>::State>>;
 type CallOf<S> = Call<<S as Specification>::Operation>;
 type Narrow<S> = fn(&S, &[CallOf<S>], &[OpId], &Budget) -> Option<Vec<CallOf<S>>>;
 
-/// The algorithms that are specialised for one model. Each field is the default of the item of
-/// [`Specification`] with the same name.
+/// The algorithms that are specialised for one model.
 #[derive(Debug)]
 pub struct Algorithms<S: Specification> {
+    /// The engines of `decide_with`, fastest first. The general search is always the fallback, and
+    /// is not listed.
     pub(crate) engines: &'static [Engine],
+    /// Checks a problem with one of the `engines`, or returns `None` if that does not apply to its
+    /// operations. An engine must verify its preconditions rather than assume them.
     pub(crate) decide_with: fn(Engine, &Problem<'_, S>, &Budget) -> Decided<S>,
+    /// Tries a method that pays off only once the general search has stalled. An order that it
+    /// returns is replayed, and may be wrong. A violation must be certain, but need not be the
+    /// earliest.
     pub(crate) decide_hard_history: fn(&Problem<'_, S>, &Budget) -> Decided<S>,
+    /// Returns a smaller violation than the given calls, whose last completion is the violation. It
+    /// must be linearizable whenever they are, but its operations may be simplified, such as a read
+    /// of a set without the irrelevant elements. It should preferably consist of the given proof.
     pub(crate) narrow: Narrow<S>,
-    /// Refutes the operations by counting. [`Specification`] has no such item.
+    /// Refutes the operations by counting.
     pub(crate) count: fn(&S, &[CallOf<S>]) -> Option<Shortage>,
 }
 

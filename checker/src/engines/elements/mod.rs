@@ -91,7 +91,8 @@ mod tests {
                 let is_linearizable = |calls: &[Call<S::Operation>]| {
                     brute::linearizable_from(specification, start, calls).expect("few operations")
                 };
-                let verdict = match S::decide_with(Engine::Elements, &problem, &budget) {
+                let verdict = match (S::ALGORITHMS.decide_with)(Engine::Elements, &problem, &budget)
+                {
                     None => 0,
                     Some(Outcome::Violation { stuck, .. }) => {
                         let position = calls[stuck as usize].ret;

@@ -1,5 +1,5 @@
 //! Lets the model try its own method on a history that the searches find hard. See
-//! [`Specification::decide_hard_history`].
+//! `Algorithms::decide_hard_history`.
 
 use super::metadata::OperationMetadata;
 use super::turns::{Attempt, Progress};
@@ -59,7 +59,7 @@ pub(super) fn decide<S: Specification>(
     if budget.is_exhausted() {
         return None;
     }
-    match S::decide_hard_history(problem, budget)? {
+    match (S::ALGORITHMS.decide_hard_history)(problem, budget)? {
         Outcome::Linearizable(order) => replay(problem, order).map(Outcome::Linearizable),
         Outcome::Violation { stuck, .. } => Some(Outcome::Violation { stuck, states: Vec::new() }),
         Outcome::Exhausted { .. } => None,

@@ -24,7 +24,7 @@ const RECENT_TRANSACTIONS: [usize; 6] = [0, 16, 64, 256, 1024, 4096];
 /// that fix the order of the writes, the search is exponential.
 const CHECK_STEPS: (u64, u64) = (50_000, 500);
 
-/// See [`Specification::narrow`]. Returns `None` if neither `proof` nor the most recent transactions
+/// See `Algorithms::narrow`. Returns `None` if neither `proof` nor the most recent transactions
 /// prove the violation.
 pub(in crate::engines) fn narrow(
     specification: &MultiRegister,

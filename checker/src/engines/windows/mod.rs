@@ -81,7 +81,7 @@ fn decide_with_size<S: Specification>(
 
 /// Checks a window or an excerpt.
 fn decide_part<S: Specification>(problem: &Problem<'_, S>, budget: &Budget) -> Outcome<S::State> {
-    S::decide_with(Engine::Zones, problem, budget).unwrap_or_else(|| {
+    (S::ALGORITHMS.decide_with)(Engine::Zones, problem, budget).unwrap_or_else(|| {
         let focused = problem.specification.focus(problem.calls);
         let specification = focused.as_ref().unwrap_or(problem.specification);
         let capped = budget.capped(STEPS_PER_OPERATION * problem.calls.len() as u64);

@@ -87,7 +87,7 @@ mod tests {
                 let problem = Problem { specification, start: &specification.init(), calls };
                 let context = format!("{}: {calls:#?}", self.context);
                 let is_linearizable = brute::linearizable(specification, calls) == Some(true);
-                let verdict = match S::decide_with(Engine::Zones, &problem, &budget) {
+                let verdict = match (S::ALGORITHMS.decide_with)(Engine::Zones, &problem, &budget) {
                     None => 0,
                     Some(Outcome::Violation { stuck, states }) => {
                         assert!(!is_linearizable, "{context}");

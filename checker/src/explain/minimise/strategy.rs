@@ -48,7 +48,7 @@ impl<S: Specification> Violation<'_, S> {
             return None;
         }
         let budget = Budget::new(self.limit.quarters(2), self.memory);
-        let calls = self.specification.narrow(calls, &self.proof(), &budget)?;
+        let calls = (S::ALGORITHMS.narrow)(self.specification, calls, &self.proof(), &budget)?;
         let is_minimal = calls.len() <= MAX_READABLE_LEN && !budget.is_exhausted();
         Some(MinimisedHistory { calls, truncated_at: 0, before: Vec::new(), is_minimal })
     }

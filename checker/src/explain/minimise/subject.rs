@@ -194,7 +194,7 @@ impl<'a, S: Specification> TypedSubject<'a, S> {
             return !exists;
         }
         let problem = Problem { specification, start, calls };
-        if !S::ENGINES.is_empty() {
+        if !S::ALGORITHMS.engines.is_empty() {
             return matches!(decide(&problem, self.budget), Outcome::Violation { .. });
         }
         let (base, each) = if is_slow { SLOW_TEST_STEPS } else { TEST_STEPS };
