@@ -17,7 +17,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     assert_eq!(results.verdict, VerdictKind::Violation, "{}", results.why);
     // The violation is usually a stale read from a lagging backup, and sometimes two reads that
     // observe two writes in opposite orders.
-    assert!(results.finding.is_some() && results.why.contains(" read "), "{}", results.why);
+    assert!(results.counterexample.is_some() && results.why.contains(" read "), "{}", results.why);
     println!("primary-backup store on real processes: {}", results.why);
     Ok(())
 }

@@ -11,7 +11,7 @@ use rashomon_harness::internal::text::text_file;
 /// The first line of a scenario that `shrink` wrote.
 pub const SHRUNK_SCENARIO_HEADER: &str = "# Written by `rashomon shrink`.\n";
 /// The first line of a `finding.md`. Markdown does not display it.
-pub const FINDING_HEADER: &str =
+pub const BUG_REPORT_HEADER: &str =
     "<!-- Rashomon may rewrite this file. Remove this line to keep your changes. -->\n";
 
 /// Number of leading bytes read to recognise the kind of a file.
@@ -53,7 +53,7 @@ impl OutputKind {
             OutputKind::Scenario => ("a scenario that `shrink` wrote", SHRUNK_SCENARIO_HEADER),
             OutputKind::Shard => ("the result of a shard", "{\"work\":"),
             OutputKind::Manual => ("a generated manual page", ".ie \\n(.g .ds Aq "),
-            OutputKind::Finding => ("a generated bug report", FINDING_HEADER),
+            OutputKind::Finding => ("a generated bug report", BUG_REPORT_HEADER),
         }
     }
 

@@ -112,11 +112,7 @@ fn one_model(bencher: Bencher<'_, '_>, &BenchmarkCase(model, operations): &Bench
     let rows = check(&history, &[model], &Options::default());
     // This store violates only the models that depend on real time.
     let uses_real_time = matches!(model, Guarantee::Regular | Guarantee::Safe);
-    assert_eq!(
-        matches!(rows[0].finding, GuaranteeResult::Held { .. }),
-        !uses_real_time,
-        "{rows:?}"
-    );
+    assert_eq!(matches!(rows[0].result, GuaranteeResult::Held { .. }), !uses_real_time, "{rows:?}");
     bencher
         .counter(ItemsCount::new(operations))
         .bench_local(|| check(&history, &[model], &Options::default()));

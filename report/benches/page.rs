@@ -79,7 +79,7 @@ fn check_and_render(file: &Path) -> String {
         hint: None,
         proof: &report.proof,
         model: &report.model,
-        finding: None,
+        counterexample: None,
         cause: None,
         findings: &Default::default(),
         guarantees: &report.guarantees,

@@ -102,7 +102,8 @@ pub(crate) struct Diagnosis {
     /// Whether all probes ran. `false` if a signal interrupted them.
     pub complete: bool,
     /// One result per fault, or per group of faults with the same mechanism.
-    pub findings: Vec<ProbeReport>,
+    #[serde(rename = "findings")]
+    pub reports: Vec<ProbeReport>,
 }
 
 impl ProbeReport {
@@ -127,22 +128,22 @@ pub(crate) async fn examine(stop: &AtomicBool) -> Result<Diagnosis, Failure> {
     let root = rustix::process::geteuid().is_root();
     #[cfg(not(unix))]
     let root = false;
-    let mut findings = process_probes::run_probes(scratch.journal()).await;
-    findings.extend(run_linux_probes(root, &scratch, stop).await);
+    let mut reports = process_probes::run_probes(scratch.journal()).await;
+    reports.extend(run_linux_probes(root, &scratch, stop).await);
     let kernel = kernel.map(|release| release.trim().to_owned());
     let (system, architecture) = (std::env::consts::OS, std::env::consts::ARCH);
     let complete = !stop.load(Ordering::Relaxed);
-    Ok(Diagnosis { schema: 1, system, architecture, kernel, root, complete, findings })
+    Ok(Diagnosis { schema: 1, system, architecture, kernel, root, complete, reports })
 }
 
 #[cfg(target_os = "linux")]
 async fn run_linux_probes(root: bool, scratch: &ScratchDir, stop: &AtomicBool) -> Vec<ProbeReport> {
-    let mut findings = network_probes::run_probes(root, scratch.journal(), stop).await;
+    let mut reports = network_probes::run_probes(root, scratch.journal(), stop).await;
     if !stop.load(Ordering::Relaxed) {
-        findings.extend(clock_probes::run_probes(scratch.journal()).await);
-        findings.extend(disk_probes::run_probes(scratch).await);
+        reports.extend(clock_probes::run_probes(scratch.journal()).await);
+        reports.extend(disk_probes::run_probes(scratch).await);
     }
-    findings
+    reports
 }
 
 #[cfg(not(target_os = "linux"))]
@@ -177,9 +178,9 @@ pub(crate) fn is_relevant(system: &dyn System, area: Area) -> bool {
 
 /// Returns `true` if `finding` means that no node can start, rather than that one fault is
 /// unavailable.
-pub(crate) fn prevents_runs(finding: &ProbeReport) -> bool {
-    let is_about_all_hosts = finding.area == Area::Hosts && finding.faults == "all";
-    !finding.can && (finding.area == Area::Program || is_about_all_hosts)
+pub(crate) fn prevents_runs(report: &ProbeReport) -> bool {
+    let is_about_all_hosts = report.area == Area::Hosts && report.faults == "all";
+    !report.can && (report.area == Area::Program || is_about_all_hosts)
 }
 
 /// Checks that the binary of `system` is installed, and reports its version. Returns `None` if the

@@ -37,27 +37,26 @@ pub(super) async fn run_probes(
     stop: &AtomicBool,
 ) -> Vec<ProbeReport> {
     let probe_in = async |area, inside, sandbox: Result<Command, Failure>| {
-        let findings = match sandbox {
+        let reports = match sandbox {
             Ok(sandbox) => run_in_sandbox(sandbox, inside, journal, stop).await,
             Err(error) => Err(error),
         };
-        findings.unwrap_or_else(|error| vec![ProbeReport::of(area, "all", Err(error))])
+        reports.unwrap_or_else(|error| vec![ProbeReport::of(area, "all", Err(error))])
     };
     let program = match std::env::current_exe() {
         Ok(program) => program,
         Err(error) => return vec![ProbeReport::of(Area::Hosts, "all", Err(error.into()))],
     };
-    let mut findings = Vec::new();
+    let mut reports = Vec::new();
     if let Err(remedy) = check_namespaces(sandbox) {
         let (command, _guard) = match sandbox_without_namespaces(&program) {
             Ok((command, guard)) => (Ok(command), Some(guard)),
             Err(error) => (fail(format!("{remedy}; and without namespaces: {error}")), None),
         };
-        findings.extend(probe_in(Area::Hosts, "hosts", command).await);
-        findings.push(ProbeReport::of(Area::Hosts, MOUNTS, fail(remedy)));
+        reports.extend(probe_in(Area::Hosts, "hosts", command).await);
+        reports.push(ProbeReport::of(Area::Hosts, MOUNTS, fail(remedy)));
     } else {
-        findings
-            .extend(probe_in(Area::Hosts, "hosts", sandbox(&program).map_err(Into::into)).await);
+        reports.extend(probe_in(Area::Hosts, "hosts", sandbox(&program).map_err(Into::into)).await);
     }
     if !stop.load(Ordering::Relaxed) {
         let as_root = match root {
@@ -68,9 +67,9 @@ pub(super) async fn run_probes(
                 fail("needs root (optional: the same faults also run in a sandbox without root)")
             }
         };
-        findings.extend(probe_in(Area::HostsAsRoot, "hosts-as-root", as_root).await);
+        reports.extend(probe_in(Area::HostsAsRoot, "hosts-as-root", as_root).await);
     }
-    findings
+    reports
 }
 
 async fn run_in_sandbox(
@@ -97,7 +96,7 @@ async fn run_in_sandbox(
         }
     };
     match serde_json::from_slice(&output.stdout) {
-        Ok(findings) => Ok(findings),
+        Ok(reports) => Ok(reports),
         Err(_) => fail(error_output(&output)),
     }
 }
@@ -141,27 +140,27 @@ pub(super) async fn probe_all(area: Area) -> Vec<ProbeReport> {
     if !has_namespaces() {
         addresses += ", which other users of this machine can reach";
     }
-    let mut findings = vec![ProbeReport::of(area, "a network for each node", Ok(addresses))];
+    let mut reports = vec![ProbeReport::of(area, "a network for each node", Ok(addresses))];
     if !has_namespaces() {
         // The proxies do not delay datagrams, with which the other faults are observed.
         let probes = PROBES.into_iter().filter(|(fault, ..)| !["slow", "hold"].contains(fault));
         for (fault, line, _, probe) in probes {
             let result = inject_and_observe(&mut hosts, line, probe).await;
-            findings.push(ProbeReport::of(area, fault, result));
+            reports.push(ProbeReport::of(area, fault, result));
         }
         let protection = Protection::of_machine();
         let said = describe_protection(protection).to_owned();
         let result = if protection == Protection::None { fail(said) } else { Ok(said) };
-        findings.push(ProbeReport::of(area, "confine", result));
-        return findings;
+        reports.push(ProbeReport::of(area, "confine", result));
+        return reports;
     }
     for (fault, line, kernel, probe) in PROBES {
         let result = inject_and_observe(&mut hosts, line, probe).await;
-        findings.push(ProbeReport::of(area, fault, with_requirement(result, kernel)));
+        reports.push(ProbeReport::of(area, fault, with_requirement(result, kernel)));
     }
     let result = with_requirement(open_command_host(&hosts).await, "NFT_NAT and NFT_MASQ");
-    findings.push(ProbeReport::of(area, "commands", result));
-    findings
+    reports.push(ProbeReport::of(area, "commands", result));
+    reports
 }
 
 /// Adds the features that the `kernel` needs to a failure, unless a tool is missing.

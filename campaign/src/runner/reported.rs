@@ -95,10 +95,7 @@ impl Stored {
     ) -> Option<summary::Summary> {
         let mut summary = self.hunt.as_ref()?.summary(campaign);
         summary.tally.add_uncounted(&self.uncounted);
-        summary
-            .findings
-            .iter_mut()
-            .for_each(|finding| _ = prove_worst_symptom(finding, directories));
+        summary.bugs.iter_mut().for_each(|bug| _ = prove_worst_symptom(bug, directories));
         Some(summary)
     }
 
@@ -148,13 +145,13 @@ pub fn find_run(run: &str, directories: &[PathBuf]) -> Option<PathBuf> {
 
 /// Replaces the stored counterexample, if it is to another guarantee than the finding's worst
 /// symptom violates.
-fn prove_worst_symptom(finding: &mut SuspectedBug, directories: &[PathBuf]) -> Option<()> {
-    let run = RunDir::open(find_run(finding.run.as_ref()?, directories)?);
+fn prove_worst_symptom(bug: &mut SuspectedBug, directories: &[PathBuf]) -> Option<()> {
+    let run = RunDir::open(find_run(bug.run.as_ref()?, directories)?);
     let mut results = Results::read(&run).ok()??;
-    if results.first_violated()?.guarantee != finding.signature.guarantee {
-        results.focus_on(&finding.signature.guarantee);
-        if results.first_violated()?.guarantee == finding.signature.guarantee {
-            finding.proof = counterexample_for_summary(&results);
+    if results.first_violated()?.guarantee != bug.signature.guarantee {
+        results.focus_on(&bug.signature.guarantee);
+        if results.first_violated()?.guarantee == bug.signature.guarantee {
+            bug.proof = counterexample_for_summary(&results);
         }
     }
     Some(())

@@ -57,7 +57,7 @@ impl Stored {
         let seeds = BTreeSet::from_iter(hunt.entries().map(|entry| entry.record.seed));
         lines.retain(|line| !seeds.contains(&line.record.seed));
         lines.extend(hunt.entries().map(Entry::to_line));
-        let reruns = hunt.reruns_with_own_finding();
+        let reruns = hunt.reruns_with_own_bug();
         Stored { reruns, hunt: Some(hunt), ..Stored::of_campaign(plan, lines, known) }
     }
 

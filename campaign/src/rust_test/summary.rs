@@ -11,7 +11,7 @@ use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_report::internal::document::look::{Detail, Look};
 use rashomon_report::internal::document::styled::Styled;
-use rashomon_report::internal::run::finding::logs::last_distinct_lines;
+use rashomon_report::internal::run::bug_report::logs::last_distinct_lines;
 use rashomon_report::internal::run::terminal::run_summary::printable;
 use rashomon_report::internal::summary::campaign as report;
 use rashomon_report::internal::summary::hunt::reproduction_rate;

@@ -87,7 +87,7 @@ pub struct Property {
     /// Whether the property must hold. Otherwise its result is only informational.
     pub is_required: bool,
     /// The result of the check.
-    pub finding: GuaranteeResult,
+    pub result: GuaranteeResult,
 }
 
 impl Property {
@@ -373,7 +373,7 @@ impl PropertyTally {
     }
 
     fn into_property(self) -> Property {
-        let finding = match (self.first, self.unknown) {
+        let result = match (self.first, self.unknown) {
             (Some((mut sentence, proof)), _) => {
                 if self.violations > 1 {
                     sentence += &format!("; {} more like this", self.violations - 1);
@@ -383,7 +383,7 @@ impl PropertyTally {
             (None, Some(why)) => GuaranteeResult::Unknown { why },
             (None, None) => GuaranteeResult::Held { tested: self.tested },
         };
-        Property { name: self.name, is_required: self.is_required, finding }
+        Property { name: self.name, is_required: self.is_required, result }
     }
 }
 
@@ -412,12 +412,12 @@ mod tests {
     ) -> (Vec<&'static str>, Vec<&'static str>) {
         let properties = check_properties(collection, log);
         let names = |matching: fn(&GuaranteeResult) -> bool| {
-            let matching = properties.iter().filter(|property| matching(&property.finding));
+            let matching = properties.iter().filter(|property| matching(&property.result));
             matching.map(|property| property.name).collect()
         };
         (
-            names(|finding| matches!(finding, GuaranteeResult::Violated(_))),
-            names(|finding| matches!(finding, GuaranteeResult::Held { tested: 1.. })),
+            names(|result| matches!(result, GuaranteeResult::Violated(_))),
+            names(|result| matches!(result, GuaranteeResult::Held { tested: 1.. })),
         )
     }
 
@@ -430,7 +430,7 @@ mod tests {
     /// property is not violated.
     pub(super) fn violation_message(collection: &str, name: &str, log: &str) -> String {
         let property = check_properties(collection, log).into_iter().find(|it| it.name == name);
-        match property.map(|property| property.finding) {
+        match property.map(|property| property.result) {
             Some(GuaranteeResult::Violated(violation)) => violation.sentence,
             other => panic!("{name}: {other:?}"),
         }

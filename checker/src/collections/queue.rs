@@ -266,7 +266,7 @@ mod tests {
         for still in [history_text(&["+1", "+2", "2"]), history_text(&["+1", "nil", "+2", "2"])] {
             let lost = &check_properties("total-queue", &still)[0];
             assert!(
-                matches!(&lost.finding, GuaranteeResult::Unknown { why } if why.contains("was emptied"))
+                matches!(&lost.result, GuaranteeResult::Unknown { why } if why.contains("was emptied"))
             );
         }
         // An indeterminate drain may have removed the message.
@@ -280,7 +280,7 @@ mod tests {
         let one = history_text(&["+1", "+2", "2"]) + unknown + &history_text(&["[]"]);
         let lost = &check_properties("total-queue", &one)[0];
         assert!(
-            matches!(&lost.finding, GuaranteeResult::Unknown { why } if why.contains("indeterminate"))
+            matches!(&lost.result, GuaranteeResult::Unknown { why } if why.contains("indeterminate"))
         );
         let two = history_text(&["+1", "+2", "+3", "2"]) + unknown + &history_text(&["[]"]);
         let message = violation_message("total-queue", "no-lost-messages", &two);
@@ -293,7 +293,7 @@ mod tests {
             let sent = history_text(&["+1", "+2", "2"]);
             let lines: String =
                 sent + "2 :invoke :dequeue nil\n" + &format!("2 :fail :dequeue nil {error}\n");
-            check_properties("total-queue", &(lines + &history_text(then))).remove(0).finding
+            check_properties("total-queue", &(lines + &history_text(then))).remove(0).result
         };
         assert!(matches!(failed(":exhausted", &[]), GuaranteeResult::Violated(_)));
         assert!(matches!(failed(":timeout", &[]), GuaranteeResult::Unknown { .. }));

@@ -62,7 +62,7 @@ impl<'a> Question<'a> {
         let own_budget = || budget.for_object(GRACE_WORK_FACTOR * history.len());
         let row = |&guarantee| Row {
             guarantee,
-            finding: checker.check_guarantee(guarantee, &own_budget()),
+            result: checker.check_guarantee(guarantee, &own_budget()),
         };
         let uncheckable = |&guarantee| Some((guarantee, objects.why_uncheckable(guarantee)?));
         let mut answer = Answer {
@@ -128,7 +128,7 @@ impl<'a> Question<'a> {
         };
         for row in answer.rows.iter_mut().filter(|row| may_depend(&row.guarantee)) {
             let again = again.rows.iter().find(|again| again.guarantee == row.guarantee);
-            confirm(&mut row.finding, again.map(|again| &again.finding));
+            confirm(&mut row.result, again.map(|again| &again.result));
         }
         if let Some(together) = &mut answer.together {
             confirm(together, again.together.as_ref());
@@ -139,7 +139,7 @@ impl<'a> Question<'a> {
 impl Answer {
     fn violated(&self) -> impl Iterator<Item = Guarantee> {
         let rows =
-            self.rows.iter().filter(|row| matches!(row.finding, GuaranteeResult::Violated(_)));
+            self.rows.iter().filter(|row| matches!(row.result, GuaranteeResult::Violated(_)));
         rows.map(|row| row.guarantee)
     }
 }

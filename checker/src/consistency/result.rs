@@ -70,7 +70,7 @@ pub struct Row {
     pub guarantee: Guarantee,
     /// The result of the check.
     #[serde(flatten)]
-    pub finding: GuaranteeResult,
+    pub result: GuaranteeResult,
 }
 
 impl Violation {

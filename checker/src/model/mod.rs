@@ -35,7 +35,6 @@ use crate::common::vocabulary::{COLLECTIONS, collection_operations};
 use crate::history::operation::{History, OpId, Operation, Outcome, Place};
 use crate::history::value::Value;
 use crate::history::value::intern::ValueId;
-use budget::Budget;
 use built_in::Model;
 use cause::{Case, ProvenCause};
 use objects::cas_register::CasRegister;

@@ -57,7 +57,7 @@ impl<Op, Ret> TypedHistory<Op, Ret> {
         let options = options::Options::default();
         let question = Question { together: guarantees, ..Question::new(guarantees, &options) };
         let answer = question.answer(history, &Budget::unlimited());
-        let results = answer.rows.into_iter().map(|row| (row.guarantee.as_str(), row.finding));
+        let results = answer.rows.into_iter().map(|row| (row.guarantee.as_str(), row.result));
         let together = answer.together.map(|result| (ONE_WRITE_ORDER, result));
         results.chain(together).find_map(|(name, result)| match result {
             GuaranteeResult::Held { tested: 0 } => {

@@ -190,7 +190,7 @@ fn violated_properties(collection: &Collection, events: &[Event]) -> Names {
     let history = History::from_events(events).expect("a history");
     let properties = collection.check(&history).expect("operations of the collection").into_iter();
     properties
-        .filter(|it| matches!(it.finding, GuaranteeResult::Violated(_)))
+        .filter(|it| matches!(it.result, GuaranteeResult::Violated(_)))
         .map(|it| it.name)
         .collect()
 }

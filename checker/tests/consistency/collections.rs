@@ -201,12 +201,12 @@ fn lists_sets_and_counters_match_the_definitions() {
                 // Histories of lists, sets and counters must never violate the remaining
                 // guarantees.
                 _ => {
-                    let is_violated = matches!(row.finding, GuaranteeResult::Violated(_));
+                    let is_violated = matches!(row.result, GuaranteeResult::Violated(_));
                     assert!(!is_violated, "seed {seed}: {row:?}");
                     continue;
                 }
             };
-            tally.compare(row.guarantee, &row.finding, holds, &format!("seed {seed}, {insert}"));
+            tally.compare(row.guarantee, &row.result, holds, &format!("seed {seed}, {insert}"));
         }
     }
     tally.assert_both_verdicts(&[

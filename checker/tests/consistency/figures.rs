@@ -158,7 +158,7 @@ fn verdicts(ops: &[Op], end: Option<u64>) -> (Vec<String>, Vec<String>) {
         }
     }
     for row in check(&history, &Guarantee::ALL, &Options::default()) {
-        match row.finding {
+        match row.result {
             GuaranteeResult::Violated(_) => violated.push(row.guarantee.to_string()),
             GuaranteeResult::Unknown { .. } => unknown.push(row.guarantee.to_string()),
             GuaranteeResult::Held { .. } => {}
@@ -236,7 +236,7 @@ fn every_guarantee_and_anomaly_has_an_example() {
     for example in examples() {
         let (ops, end) = parse(&example.text);
         for row in check(&history(&ops, end), &Guarantee::ALL, &Options::default()) {
-            if let GuaranteeResult::Violated(violation) = row.finding {
+            if let GuaranteeResult::Violated(violation) = row.result {
                 violated.insert(row.guarantee);
                 if example.name.starts_with(violation.anomaly.map_or("-", Anomaly::as_str)) {
                     anomalies.extend(violation.anomaly);
@@ -250,7 +250,7 @@ fn every_guarantee_and_anomaly_has_an_example() {
 
 fn sentence(text: &str, guarantee: Guarantee, options: &Options) -> String {
     let (ops, end) = parse(text);
-    match check(&history(&ops, end), &[guarantee], options).remove(0).finding {
+    match check(&history(&ops, end), &[guarantee], options).remove(0).result {
         GuaranteeResult::Violated(violation) => violation.sentence,
         other => panic!("{other:?}"),
     }
@@ -309,7 +309,7 @@ fn clock_skew_can_explain_a_lost_write() {
     let lost = |clocks| {
         let options = Options { clocks, ..Options::default() };
         let rows = check(&history(&ops, end), &[Guarantee::NoLostWrites], &options);
-        matches!(rows[0].finding, GuaranteeResult::Violated(_))
+        matches!(rows[0].result, GuaranteeResult::Violated(_))
     };
     let within = |skew| Clocks::Within(Duration::from_nanos(skew));
     // The first write completes 50 ns before the second is invoked.
@@ -332,7 +332,7 @@ fn a_hybrid_clock_orders_the_operations_of_one_node() {
         let (ops, end) = parse(text);
         let options = Options { clocks: Clocks::Hybrid, ..Options::default() };
         let rows = check(&history(&ops, end), &[Guarantee::NoLostWrites], &options);
-        matches!(rows[0].finding, GuaranteeResult::Violated(_))
+        matches!(rows[0].result, GuaranteeResult::Violated(_))
     };
     assert!(lost("1 n1 write 1\n 2 n1 write 2\n end\n 8 n1 read 1"));
     assert!(
@@ -353,7 +353,7 @@ fn a_hybrid_clock_orders_the_operations_of_one_node() {
 fn a_repeated_value_is_undecided_only_if_no_guess_explains_it() {
     let finding = |text, guarantee| {
         let (ops, end) = parse(text);
-        check(&history(&ops, end), &[guarantee], &Options::default()).remove(0).finding
+        check(&history(&ops, end), &[guarantee], &Options::default()).remove(0).result
     };
     let explained = finding("1 n1 write 1\n 2 n2 write 1\n 1 n1 read 1", Guarantee::ReadYourWrites);
     assert_eq!(explained, GuaranteeResult::Held { tested: 1 });
@@ -380,6 +380,6 @@ fn unsupported_data_types_are_undecided() {
     let history = history(&[op("acquire", 1), op("release", 3)], None);
     let rows = check(&history, &[Guarantee::MonotonicReads], &Options::default());
     assert!(
-        matches!(&rows[0].finding, GuaranteeResult::Unknown { why } if why.contains("`acquire`"))
+        matches!(&rows[0].result, GuaranteeResult::Unknown { why } if why.contains("`acquire`"))
     );
 }

@@ -42,7 +42,7 @@ fn chain(values: &[i64], start: u64) -> Vec<Op> {
 fn violation(ops: &[Op], guarantee: Guarantee) -> Option<String> {
     match check(&history(ops, Some(FINAL_READS)), &[guarantee], &Options::default())
         .remove(0)
-        .finding
+        .result
     {
         GuaranteeResult::Held { .. } => None,
         GuaranteeResult::Violated(violation) => Some(violation.sentence),

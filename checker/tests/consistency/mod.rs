@@ -194,7 +194,7 @@ fn registers_match_the_definitions() {
         let context = format!("seed {seed}, {clocks:?}");
         for row in rows.iter().filter(|row| row.guarantee != Guarantee::NoFalseConcurrency) {
             if let Some(holds) = facts.register_has(row.guarantee) {
-                tally.compare(row.guarantee, &row.finding, holds, &context);
+                tally.compare(row.guarantee, &row.result, holds, &context);
             }
         }
     }
@@ -227,7 +227,7 @@ fn siblings_match_the_definitions() {
                 Guarantee::NoFalseConcurrency => facts.no_false_concurrency(),
                 _ => continue,
             };
-            tally.compare(row.guarantee, &row.finding, holds, &context);
+            tally.compare(row.guarantee, &row.result, holds, &context);
         }
     }
     let checked = Guarantee::outside_hierarchy().iter().copied().filter(|guarantee| {
@@ -284,7 +284,7 @@ fn a_long_valid_history_is_decided() {
             row.guarantee,
             Guarantee::Convergence | Guarantee::NoLostWrites | Guarantee::NoResurrection
         );
-        match row.finding {
+        match row.result {
             GuaranteeResult::Held { .. } => assert!(!is_final, "{}", row.guarantee),
             GuaranteeResult::Unknown { .. } => assert!(is_final, "{}", row.guarantee),
             GuaranteeResult::Violated(violation) => {

@@ -115,7 +115,7 @@ fn verdicts(ops: &[Op], guarantees: &[Guarantee]) -> Vec<Option<bool>> {
         GuaranteeResult::Violated(_) => Some(false),
         GuaranteeResult::Unknown { .. } => None,
     };
-    rows.into_iter().map(|row| verdict(row.finding)).collect()
+    rows.into_iter().map(|row| verdict(row.result)).collect()
 }
 
 #[test]
@@ -232,7 +232,7 @@ fn a_lost_sibling_is_found_in_any_of_many_sessions() {
             let last = op(SESSIONS, "read", Value::Nil, seen, 10_010);
             let history = history(&[&ops[..], &[last]].concat(), Some(10_000));
             let rows = check(&history, &[Guarantee::NoLostWrites], &Options::default());
-            match &rows[0].finding {
+            match &rows[0].result {
                 GuaranteeResult::Violated(violation) => {
                     let lost = format!("process {0} wrote {0} ", blind - 1);
                     assert!(!holds && violation.sentence.contains(&lost), "{violation:?}");

@@ -264,7 +264,7 @@ fn violations(siblings: bool, bug: Bug, skew: u64, clocks: Clocks) -> BTreeMap<G
         let (ops, end) =
             StoreSimulation::new(seed, siblings, bug, skew, clocks == Clocks::Hybrid).run();
         for row in check(&history(&ops, Some(end)), Guarantee::outside_hierarchy(), &options) {
-            match row.finding {
+            match row.result {
                 GuaranteeResult::Violated(violation) => {
                     violations.entry(row.guarantee).or_insert((0, violation.sentence)).0 += 1;
                 }

@@ -40,7 +40,7 @@ fn exchange_nil(ops: &[Op], other: &Value) -> Vec<Op> {
 
 fn violates(ops: &[Op], end: Option<u64>, guarantees: &[Guarantee], options: &Options) -> bool {
     let rows = check(&history(ops, end), guarantees, options);
-    rows.iter().any(|row| matches!(row.finding, GuaranteeResult::Violated(_)))
+    rows.iter().any(|row| matches!(row.result, GuaranteeResult::Violated(_)))
 }
 
 #[test]
@@ -64,8 +64,8 @@ fn the_name_of_the_initial_value_changes_no_consistency_model() {
             check(&history(&renamed, None), &models, &options).iter().zip(expected)
         {
             assert_eq!(
-                std::mem::discriminant(&row.finding),
-                std::mem::discriminant(&expected.finding),
+                std::mem::discriminant(&row.result),
+                std::mem::discriminant(&expected.result),
                 "seed {seed}: {row:?}, but expected {expected:?}"
             );
         }
@@ -120,8 +120,8 @@ fn no_guarantee_holds_only_because_the_initial_value_was_not_named() {
         let guarantees = Guarantee::outside_hierarchy();
         let rows = check(&recorded, guarantees, &unnamed);
         for (row, expected) in rows.iter().zip(check(&recorded, guarantees, &named)) {
-            if matches!(expected.finding, GuaranteeResult::Violated(_)) {
-                let holds = matches!(row.finding, GuaranteeResult::Held { .. });
+            if matches!(expected.result, GuaranteeResult::Violated(_)) {
+                let holds = matches!(row.result, GuaranteeResult::Held { .. });
                 assert!(!holds, "seed {seed}: {row:?}, but with its initial value: {expected:?}");
                 violations += 1;
             }
@@ -147,7 +147,7 @@ fn a_register_of_lists_has_the_results_of_a_register_of_numbers() {
         let results = |ops: &[Op], initial| {
             let options = Options { initial, ..Options::default() };
             let rows = check(&history(ops, Some(end)), &Guarantee::ALL, &options);
-            rows.iter().map(|row| std::mem::discriminant(&row.finding)).collect::<Vec<_>>()
+            rows.iter().map(|row| std::mem::discriminant(&row.result)).collect::<Vec<_>>()
         };
         let wrapped =
             |op: &Op| Op { input: wrap(&op.input), output: wrap(&op.output), ..op.clone() };
@@ -240,7 +240,7 @@ fn a_healthy_key_does_not_hide_a_lost_append() {
             }
             let guarantees = [Guarantee::Convergence, Guarantee::NoLostWrites];
             for row in check(&history(&ops, Some(35)), &guarantees, &options) {
-                match row.finding {
+                match row.result {
                     GuaranteeResult::Violated(_) if *result == list => {}
                     GuaranteeResult::Unknown { why } if *result == a => {
                         assert!(why.contains("not to a string"), "{why}");

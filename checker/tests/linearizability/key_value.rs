@@ -201,8 +201,8 @@ fn an_indeterminate_cas_from_a_value_that_was_never_written_explains_no_read() {
         let concurrent = ops[seed as usize % ops.len()].clone();
         ops.push(Op { process: 100, f: "cas", input, kind: EventType::Info, ..concurrent });
         for (before, after) in without_cas.iter().zip(check(&ops)) {
-            if matches!(before.finding, GuaranteeResult::Violated(_)) {
-                let holds = matches!(after.finding, GuaranteeResult::Held { .. });
+            if matches!(before.result, GuaranteeResult::Violated(_)) {
+                let holds = matches!(after.result, GuaranteeResult::Held { .. });
                 assert!(!holds, "{}, seed {seed}: {ops:?}", after.guarantee);
                 violations += 1;
             }
@@ -234,7 +234,7 @@ fn no_proof_against_a_weaker_guarantee_needs_a_tombstone() {
             &guarantees,
             &rashomon_checker::internal::consistency::options::Options::default(),
         ) {
-            let GuaranteeResult::Violated(violation) = row.finding else { continue };
+            let GuaranteeResult::Violated(violation) = row.result else { continue };
             let mut results = violation.proof.iter().map(|id| history.operation(*id).output());
             assert!(
                 results.all(|result| result != Value::Bool(false)),

@@ -25,15 +25,14 @@ fn check(lines: &[String]) -> Vec<Property> {
 }
 
 fn violated(properties: &[Property]) -> Vec<&'static str> {
-    let violated =
-        properties.iter().filter(|it| matches!(it.finding, GuaranteeResult::Violated(_)));
+    let violated = properties.iter().filter(|it| matches!(it.result, GuaranteeResult::Violated(_)));
     violated.map(|property| property.name).collect()
 }
 
 fn verdict(properties: &[Property]) -> VerdictKind {
     if !violated(properties).is_empty() {
         VerdictKind::Violation
-    } else if properties.iter().any(|it| matches!(it.finding, GuaranteeResult::Unknown { .. })) {
+    } else if properties.iter().any(|it| matches!(it.result, GuaranteeResult::Unknown { .. })) {
         VerdictKind::Unknown
     } else {
         VerdictKind::Valid

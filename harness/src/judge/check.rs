@@ -246,7 +246,7 @@ pub(super) fn assemble_results(
     let cause = Cause::of(&Case {
         history: &history,
         coverage: &coverage,
-        finding: report.counterexample.as_ref(),
+        counterexample: report.counterexample.as_ref(),
         guarantees: &report.guarantees,
         system: &plan.store,
     });
@@ -260,7 +260,7 @@ pub(super) fn assemble_results(
         untested: findings.is_untested(),
         why: String::new(),
         model: report.model,
-        finding: report.counterexample,
+        counterexample: report.counterexample,
         cause,
         guarantees: report.guarantees,
         findings,

@@ -229,7 +229,7 @@ impl Violation {
     /// Returns the violation of the guarantee in `row`, which is one of those of `results`.
     pub fn of_row(row: &Row, results: &Results) -> Self {
         let is_linearizability = row.guarantee == LINEARIZABLE;
-        let counterexample = results.finding.as_ref().filter(|_| is_linearizability);
+        let counterexample = results.counterexample.as_ref().filter(|_| is_linearizability);
         let is_durable = |row: &Row| is_durability(row) && row.verdict == Status::Held;
         let is_loss = is_durability(row)
             || row.transactions.as_ref().is_some_and(|it| it.anomaly == Anomaly::LostAppend)

@@ -13,10 +13,9 @@ use std::path::PathBuf;
 use std::{fs, io};
 
 use rashomon_checker::VerdictKind;
-use rashomon_checker::internal::verdict::counterexample::{
-    Counterexample as Finding, OperationLine,
-};
-use rashomon_checker::internal::verdict::finding::{self, FindingKind, Findings};
+use rashomon_checker::internal::verdict::counterexample::{Counterexample, OperationLine};
+use rashomon_checker::internal::verdict::finding::Finding;
+use rashomon_checker::internal::verdict::finding::{FindingKind, Findings};
 use rashomon_checker::internal::verdict::guarantees::{self, LINEARIZABLE, Row, Status};
 use serde::{Deserialize, Serialize};
 
@@ -48,8 +47,8 @@ pub struct Results {
     pub model: String,
     /// The counterexample, if the history is not linearizable. It is a violation only if the system
     /// claims linearizability.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub finding: Option<Finding>,
+    #[serde(rename = "finding", default, skip_serializing_if = "Option::is_none")]
+    pub counterexample: Option<Counterexample>,
     /// The diagnosis of the violation, if the history has enough information for one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<Cause>,
@@ -135,7 +134,7 @@ impl Results {
     }
 
     /// Adds a finding and recomputes the verdict.
-    pub fn add_finding(&mut self, finding: finding::Finding) {
+    pub fn add_finding(&mut self, finding: Finding) {
         self.findings.add(finding);
         self.update_verdict();
     }
@@ -158,7 +157,7 @@ impl Results {
     /// Recomputes the findings that the guarantees imply, and then the verdict.
     pub fn update_verdict(&mut self) {
         let mut findings = Findings::of_rows(&self.guarantees);
-        let is_of_row = |other: &finding::Finding| {
+        let is_of_row = |other: &Finding| {
             findings.iter().any(|own| (own.kind, &own.name) == (other.kind, &other.name))
         };
         let others: Vec<_> =
@@ -202,7 +201,7 @@ impl Results {
     pub fn explained(&self) -> Option<&Row> {
         let mut rows = self.guarantees.iter();
         if let Some(decisive) = self.findings.decisive() {
-            return rows.find(|row| finding::Finding::of_row(row).as_ref() == Some(decisive));
+            return rows.find(|row| Finding::of_row(row).as_ref() == Some(decisive));
         }
         // Isolation levels are ordered so that the weakest violated one comes first.
         let is_example = |row: &&Row| row.guarantee == LINEARIZABLE || row.transactions.is_some();
@@ -237,7 +236,7 @@ impl Results {
 
     /// Returns the operations of the counterexample, or nothing if no guarantee was violated.
     pub fn proof(&self) -> Vec<&OperationLine> {
-        match (&self.finding, self.first_violated()) {
+        match (&self.counterexample, self.first_violated()) {
             (Some(finding), Some(row)) if row.guarantee == LINEARIZABLE => finding.shown(),
             (_, Some(row)) => row.operations.iter().collect(),
             (_, None) => Vec::new(),
@@ -247,7 +246,7 @@ impl Results {
     /// Returns the name of the violation in `row`: the linearizability cause, the transaction
     /// anomaly, or else the guarantee's name.
     pub fn cause_of(&self, row: &Row) -> String {
-        match (&self.finding, &row.transactions) {
+        match (&self.counterexample, &row.transactions) {
             (Some(finding), _) if row.guarantee == LINEARIZABLE => {
                 finding.explanation.cause.to_string()
             }

@@ -331,7 +331,7 @@ impl<'a> Runner<'a> {
 fn decisive_responses(results: &Results, transcript: &Transcript) -> Vec<Note> {
     let proof = results.proof();
     let is_stuck = |line: &OperationLine| {
-        results.finding.as_ref().is_some_and(|finding| finding.is_stuck(line))
+        results.counterexample.as_ref().is_some_and(|finding| finding.is_stuck(line))
     };
     let failing = proof.iter().max_by_key(|line| (is_stuck(line), line.call));
     let is_update = |line: &OperationLine| {

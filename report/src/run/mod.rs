@@ -2,6 +2,6 @@
 
 pub mod cases;
 mod client_name;
-pub mod finding;
+pub mod bug_report;
 pub mod html;
 pub mod terminal;

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::slice;
 
 use rashomon_harness::internal::text::figures::many;
-use rashomon_search::triage::waived::{FatalLine, WaivedFinding};
+use rashomon_search::triage::waived::{FatalLine, WaivedGroup};
 
 use super::entry::Entry;
 use super::fact::Fact;
@@ -14,7 +14,7 @@ use super::{Note, Topic};
 /// Returns the notes about the `waived` violations, the `fatal` lines, and the names of the
 /// `unmatched` known issues. `report_path` returns the path of a run's report.
 pub(crate) fn notes(
-    waived: &[WaivedFinding],
+    waived: &[WaivedGroup],
     fatal: &[FatalLine],
     unmatched: &[String],
     report_path: &dyn Fn(&str) -> String,
@@ -24,10 +24,10 @@ pub(crate) fn notes(
     waived.chain(fatal).chain(unmatched_note(unmatched)).collect()
 }
 
-fn waived_note(waived: &WaivedFinding, report_path: &dyn Fn(&str) -> String) -> Note {
+fn waived_note(waived: &WaivedGroup, report_path: &dyn Fn(&str) -> String) -> Note {
     let label = match waived {
-        WaivedFinding { is_known_issue: true, .. } => "Known issue",
-        WaivedFinding { is_evidence: true, .. } => "Suspicious",
+        WaivedGroup { is_known_issue: true, .. } => "Known issue",
+        WaivedGroup { is_evidence: true, .. } => "Suspicious",
         _ => "Waived",
     };
     let report = waived.run.as_deref().map(report_path).map(PathBuf::from);

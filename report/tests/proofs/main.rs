@@ -93,22 +93,24 @@ fn shown_proof<'a>(
     case: &str,
 ) -> Option<Vec<&'a OperationLine>> {
     let row = first_violated(&report.guarantees)?;
-    let finding = report.counterexample.as_ref();
-    let proof = finding.map_or_else(|| row.operations.iter().collect(), |finding| finding.shown());
+    let counterexample = report.counterexample.as_ref();
+    let proof = counterexample
+        .map_or_else(|| row.operations.iter().collect(), |counterexample| counterexample.shown());
     let mut run = EMPTY_RUN.clone();
     run.verdict = VerdictKind::Violation;
     run.guarantees.clone_from(&report.guarantees);
-    run.finding = finding.cloned();
+    run.counterexample = counterexample.cloned();
     run.notes.push(Note::setup("long", "a long warning takes lines ".repeat(12)));
     // Only `--verbose` shows all of a longer proof.
     for width in [None, Some(80)].into_iter().filter(|_| proof.len() <= 20) {
-        let of_check = finding.map_or_else(
+        let of_check = counterexample.map_or_else(
             || evidence_within(row, width),
-            |finding| short_counterexample(finding, width),
+            |counterexample| short_counterexample(counterexample, width),
         );
         for text in [of_check, format_run(&run, &Look { width, ..Look::default() }).into_ansi()] {
             screen::assert_shows(&text, &proof, history, case);
-            let start = finding.and_then(|finding| finding.explanation.start.as_ref());
+            let start =
+                counterexample.and_then(|counterexample| counterexample.explanation.start.as_ref());
             assert_eq!(text.contains("starting state: "), start.is_some(), "{case}\n{text}");
         }
     }

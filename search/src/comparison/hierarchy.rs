@@ -45,8 +45,8 @@ pub struct Example {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub transactions: Option<Box<Violation>>,
     /// The full explanation, if the guarantee is linearizability.
-    #[serde(skip)]
-    pub finding: Option<Counterexample>,
+    #[serde(rename = "finding", skip)]
+    pub counterexample: Option<Counterexample>,
     /// The faults and leader changes of the run.
     #[serde(skip)]
     pub coverage: Coverage,
@@ -286,7 +286,7 @@ fn vacuous_guarantees(Judged { results, history }: &Judged) -> Vec<&'static str>
     };
     let unchecked: Vec<Guarantee> = Guarantee::ALL.into_iter().filter(is_unchecked).collect();
     let rows = check(history, &unchecked, &options_of(&results.plan));
-    let vacuous = rows.iter().filter(|row| match &row.finding {
+    let vacuous = rows.iter().filter(|row| match &row.result {
         GuaranteeResult::Held { tested } => *tested == 0,
         GuaranteeResult::Unknown { why } => [NOT_READ, NOT_READ_TWICE].contains(&why.as_str()),
         GuaranteeResult::Violated(_) => false,
@@ -307,7 +307,8 @@ impl GuaranteeSummary {
                 self.violated += 1;
                 let smallest = self.example.as_ref().map_or(usize::MAX, |it| it.operations.len());
                 if row.operations.len() < smallest {
-                    let finding = (self.name == LINEARIZABLE).then(|| results.finding.clone());
+                    let counterexample =
+                        (self.name == LINEARIZABLE).then(|| results.counterexample.clone());
                     self.example = Some(Example {
                         seed: results.plan.seed,
                         why: row.why.clone().unwrap_or_default(),
@@ -315,7 +316,7 @@ impl GuaranteeSummary {
                         anomaly: row.anomaly,
                         cycle: row.cycle.clone(),
                         transactions: row.transactions.clone(),
-                        finding: finding.flatten(),
+                        counterexample: counterexample.flatten(),
                         coverage: results.coverage.clone(),
                     });
                 }

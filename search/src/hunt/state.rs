@@ -425,7 +425,7 @@ impl Hunt {
     }
 
     /// Returns the number of distinct findings.
-    pub(crate) fn findings(&self) -> usize {
+    pub(crate) fn bug_count(&self) -> usize {
         self.violation_groups().len()
     }
 
@@ -464,7 +464,7 @@ impl Hunt {
     }
 
     /// Returns one rerun for each finding that only reruns showed.
-    pub fn reruns_with_own_finding(&self) -> Vec<Line> {
+    pub fn reruns_with_own_bug(&self) -> Vec<Line> {
         let groups = self.violation_groups().into_iter();
         groups
             .filter(|it| it.first_runs().next().is_none())

@@ -22,7 +22,7 @@ use crate::campaign::summary::{Counts, InconclusiveRuns};
 use crate::campaign::tally::Tally;
 use crate::triage::associations::{Association, ComparedKind, associate};
 use crate::triage::record::Ending;
-use crate::triage::waived::{FatalLine, Leftovers, WaivedFinding};
+use crate::triage::waived::{FatalLine, Leftovers, WaivedGroup};
 
 /// The result of a hunt.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -36,11 +36,12 @@ pub struct Summary {
     #[serde(flatten)]
     pub counts: Counts,
     /// The distinct violations that were found, the most severe first.
-    pub findings: Vec<SuspectedBug>,
+    #[serde(rename = "findings")]
+    pub bugs: Vec<SuspectedBug>,
     /// The anomalies that were seen but are documented or permitted by the store.
     pub weaknesses: Vec<WeaknessSeen>,
     /// The violations that do not affect the verdict: known issues, and those that a fault excuses.
-    pub waived: Vec<WaivedFinding>,
+    pub waived: Vec<WaivedGroup>,
     /// Log lines that look fatal, from runs without a violation. The rarest come first.
     pub fatal_lines: Vec<FatalLine>,
     /// The names of the known issues that matched nothing.
@@ -254,25 +255,25 @@ impl Hunt {
         }
         let groups = self.violation_groups();
         let described = groups.iter().zip(self.associations(&groups));
-        let mut findings =
+        let mut bugs =
             Vec::from_iter(described.map(|(group, found)| SuspectedBug::of(group, found)));
-        let titles = Vec::from_iter(findings.iter().map(|it| it.title.clone()));
-        for (finding, group) in findings.iter_mut().zip(&groups) {
+        let titles = Vec::from_iter(bugs.iter().map(|it| it.title.clone()));
+        for (bug, group) in bugs.iter_mut().zip(&groups) {
             let faults = Vec::from_iter(group.identity.common_faults()).join(", ");
-            if !faults.is_empty() && titles.iter().filter(|it| **it == finding.title).count() > 1 {
-                finding.title += &format!(" in runs with {faults}");
+            if !faults.is_empty() && titles.iter().filter(|it| **it == bug.title).count() > 1 {
+                bug.title += &format!(" in runs with {faults}");
             }
         }
         let Leftovers { waived, fatal_lines, unmatched_known_issues } =
             Leftovers::of(&self.runs(), &self.known);
         let missing_faults =
-            self.missing_faults().filter(|_| findings.is_empty() && campaign.counts.valid > 0);
+            self.missing_faults().filter(|_| bugs.is_empty() && campaign.counts.valid > 0);
         Summary {
             schema: 1,
             verdict: self.verdict(campaign.verdict),
             missing_evidence: missing_faults.map(|finding| finding.message),
             counts: campaign.counts,
-            findings,
+            bugs,
             weaknesses: weaknesses.into_values().collect(),
             waived,
             fatal_lines,
@@ -289,7 +290,7 @@ impl Hunt {
     /// Returns the hunt's verdict, given the worst verdict `of_runs`. A valid run may have no faults,
     /// but a valid hunt must have some.
     pub fn verdict(&self, of_runs: Ending) -> Ending {
-        if self.findings() > 0 {
+        if self.bug_count() > 0 {
             return Ending::Violation;
         }
         let at_best = |finding: Finding| of_runs.max(finding.kind.verdict().into());

@@ -148,7 +148,7 @@ impl Evidence {
                 let is_cas = |it: &Counterexample| {
                     it.minimal.iter().any(|op| it.is_stuck(op) && op.f == "cas")
                 };
-                if is_stale(&second) && results.finding.as_ref().is_some_and(is_cas) {
+                if is_stale(&second) && results.counterexample.as_ref().is_some_and(is_cas) {
                     second.signature.cause = "stale-update".into();
                 }
                 evidence.violations.push(second);

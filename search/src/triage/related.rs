@@ -14,22 +14,22 @@ use super::identity::Basis;
 const RARITY_MIN: usize = 3;
 
 /// The evidence by which runs were grouped, and these runs.
-type Finding<'f, 'e> = (Basis, Vec<&'f Failure<'e>>);
+type Group<'f, 'e> = (Basis, Vec<&'f Failure<'e>>);
 
 /// Joins the `findings` that show the same bug.
-pub(super) fn join<'f, 'e>(mut findings: Vec<Finding<'f, 'e>>) -> Vec<Finding<'f, 'e>> {
+pub(super) fn join<'f, 'e>(mut groups: Vec<Group<'f, 'e>>) -> Vec<Group<'f, 'e>> {
     // A finding keeps its basis, so those with an invariant come first.
-    findings.sort_by_cached_key(|(basis, members)| {
+    groups.sort_by_cached_key(|(basis, members)| {
         (*basis == Basis::Guarantee, std::cmp::Reverse(members.len()))
     });
-    let mut traits = Vec::from_iter(findings.iter().map(|(_, members)| Traits::of(members)));
+    let mut traits = Vec::from_iter(groups.iter().map(|(_, members)| Traits::of(members)));
     while let Some([kept, joined]) = related_pair(&traits) {
-        let (_, members) = findings.remove(joined);
+        let (_, members) = groups.remove(joined);
         traits.remove(joined);
-        findings[kept].1.extend(members);
-        traits[kept] = Traits::of(&findings[kept].1);
+        groups[kept].1.extend(members);
+        traits[kept] = Traits::of(&groups[kept].1);
     }
-    findings
+    groups
 }
 
 /// Returns the indices of two findings that show one bug, the lower first.

@@ -19,7 +19,7 @@ const FEW_RUNS: usize = 3;
 /// Violations that are reported without affecting the verdict, for one reason.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
-pub struct WaivedFinding {
+pub struct WaivedGroup {
     /// The name of the known issue, or else the symptom.
     pub name: String,
     /// Why the violations do not count, with a link if there is one.
@@ -57,7 +57,7 @@ pub struct FatalLine {
 pub struct Leftovers {
     /// The violations that do not affect the verdict, without those that the store documents.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub waived: Vec<WaivedFinding>,
+    pub waived: Vec<WaivedGroup>,
     /// Rare log lines that look fatal, the rarest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub fatal_lines: Vec<FatalLine>,
@@ -100,7 +100,7 @@ impl Leftovers {
                     continue;
                 }
                 matched.extend(&waiver.issue);
-                let listed = waived.entry(key).or_insert_with(|| WaivedFinding {
+                let listed = waived.entry(key).or_insert_with(|| WaivedGroup {
                     name: waiver.issue.clone().unwrap_or_else(|| violation.signature.to_string()),
                     reason: waiver.reason.clone(),
                     is_known_issue: waiver.issue.is_some(),

@@ -62,7 +62,7 @@ impl Symptom {
     pub fn of(run: &CheckedRun) -> Option<Self> {
         let results = &run.judged.results;
         if let Some(row) = results.first_violated() {
-            return Some(match &results.finding {
+            return Some(match &results.counterexample {
                 Some(finding) if row.guarantee == LINEARIZABLE => {
                     Symptom::Anomaly(finding.explanation.cause)
                 }

@@ -160,7 +160,7 @@ impl<'a> HistoryCheck<'a> {
             Cause::of(&Case {
                 history: &report.history,
                 coverage: &coverage(&report.history),
-                finding: report.counterexample.as_ref(),
+                counterexample: report.counterexample.as_ref(),
                 guarantees: &report.guarantees,
                 system: &self.system,
             })

@@ -107,7 +107,7 @@ fn report_stored_results(mut results: Results, run: &RunDir) -> Result<(String, 
     results.run.clear();
     print(format_run(&results, &look()));
     run.path().clone_into(&mut results.run);
-    let operations = Operations::of(&history, results.finding.as_ref()).with_messages(run);
+    let operations = Operations::of(&history, results.counterexample.as_ref()).with_messages(run);
     Ok((html::render(&results, &operations), results.verdict.into()))
 }
 
@@ -148,7 +148,7 @@ fn render_report(
         hint: checked.hint.as_deref(),
         proof: &checked.proof,
         model: &checked.model,
-        finding: checked.counterexample.as_ref(),
+        counterexample: checked.counterexample.as_ref(),
         cause: cause.as_ref(),
         guarantees: &checked.guarantees,
         findings: checked.findings(),
@@ -157,15 +157,16 @@ fn render_report(
         stride: stride(outcomes),
         run: None,
     };
-    let (witness, finding) = (checked.witness.as_ref(), checked.counterexample.as_ref());
-    let operations = Operations::of(history, finding).with_orders(history, finding, &|wanted| {
-        let wanted = FindOrders { witness, ..wanted };
-        match &checked.subject {
-            _ if witness.is_none() && finding.is_none() => None,
-            Some(Subject::Object(model)) => wanted.with_model(model),
-            _ => spec.orders_by_program(wanted),
-        }
-    });
+    let (witness, counterexample) = (checked.witness.as_ref(), checked.counterexample.as_ref());
+    let operations =
+        Operations::of(history, counterexample).with_orders(history, counterexample, &|wanted| {
+            let wanted = FindOrders { witness, ..wanted };
+            match &checked.subject {
+                _ if witness.is_none() && counterexample.is_none() => None,
+                Some(Subject::Object(model)) => wanted.with_model(model),
+                _ => spec.orders_by_program(wanted),
+            }
+        });
     let operations = match run {
         Some(run) => operations.with_messages(run),
         None => operations,

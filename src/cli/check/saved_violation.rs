@@ -41,7 +41,7 @@ pub(super) fn report(path: &Path) -> Option<String> {
         hint: None,
         proof: "",
         model: &explanation.model,
-        finding: Some(&counterexample),
+        counterexample: Some(&counterexample),
         cause: None,
         guarantees: &[],
         findings: &Findings::default(),

@@ -14,11 +14,11 @@ use rashomon_search::hunt::summary::Covered;
 pub(super) fn format_progress(
     left: Duration,
     runs: usize,
-    findings: usize,
+    bugs: usize,
     covered: &Covered,
 ) -> String {
-    let (runs, findings) = (many(runs, "run"), many(findings, "finding"));
-    let mut line = format!("{} left: {runs}, {findings}", elapsed(left.as_secs_f64()));
+    let (runs, bugs) = (many(runs, "run"), many(bugs, "finding"));
+    let mut line = format!("{} left: {runs}, {bugs}", elapsed(left.as_secs_f64()));
     let drilled = covered.activities.iter().filter(|activity| activity.runs > 0);
     let interrupted: usize = drilled.clone().map(|activity| activity.interrupted).sum();
     if !covered.activities.is_empty() {

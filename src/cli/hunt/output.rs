@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use rashomon_campaign::internal::output::{FINDING_HEADER, OutputKind};
+use rashomon_campaign::internal::output::{BUG_REPORT_HEADER, OutputKind};
 use rashomon_campaign::internal::runner::reported::find_run;
 use rashomon_campaign::internal::runner::stored::Stored;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_report::internal::run::finding;
+use rashomon_report::internal::run::bug_report;
 use rashomon_report::internal::summary::entry::BUG_REPORT_FILE;
 use rashomon_report::internal::summary::page::Stage;
 use rashomon_search::campaign::summary;
@@ -37,7 +37,7 @@ pub(in crate::cli) fn report_hunt(
     HuntOutput { json, junit, known }: HuntOutput<'_>,
 ) -> Exit {
     let summary = stored.hunt_summary(campaign, directories).expect("the campaign is a hunt");
-    write_findings(&summary, directories);
+    write_bug_reports(&summary, directories);
     let mut view = stored.hunt_view(&summary, directories);
     if let Some(stage) = page {
         view.page_path = pages::write_page(&directories[0], &view, stored, stage);
@@ -57,17 +57,17 @@ pub(in crate::cli) fn report_hunt(
 
 /// Writes a bug report into the directory of each finding. A failure is only a warning, because
 /// `merge` must work on a read-only directory.
-pub(in crate::cli) fn write_findings(summary: &Summary, directories: &[PathBuf]) {
+pub(in crate::cli) fn write_bug_reports(summary: &Summary, directories: &[PathBuf]) {
     // One run can show several findings.
     let mut reports: BTreeMap<PathBuf, Vec<String>> = BTreeMap::new();
-    for found in &summary.findings {
+    for found in &summary.bugs {
         if let Some(run) = found.run.as_ref().and_then(|run| find_run(run, directories)) {
-            let report = finding::markdown(found, Some(&RunDir::open(&run)));
+            let report = bug_report::markdown(found, Some(&RunDir::open(&run)));
             reports.entry(run.join(BUG_REPORT_FILE)).or_default().push(report);
         }
     }
     for (path, reports) in reports {
-        let text = format!("{FINDING_HEADER}{}", reports.join("\n"));
+        let text = format!("{BUG_REPORT_HEADER}{}", reports.join("\n"));
         if OutputKind::Finding.may_replace(&path)
             && let Err(error) = OutputKind::Finding.write(&path, text)
         {

@@ -34,8 +34,8 @@ impl Observer for HuntProgress {
                     record.kind.as_ref().map_or_else(|| short(&record.why), ToString::to_string);
                 status!("{word:10} {} on {nodes}: {what}", setup.workload);
             }
-            Progress::Status(left, [runs, findings], covered) => {
-                status!("{}", format_progress(left, runs, findings, covered));
+            Progress::Status(left, [runs, bugs], covered) => {
+                status!("{}", format_progress(left, runs, bugs, covered));
             }
             Progress::Minimising(title, time) => {
                 status!("minimising for at most {}: {}", elapsed(time.as_secs_f64()), short(title));

@@ -17,7 +17,7 @@ use rashomon_search::triage::record::Ending;
 use serde::Deserialize;
 
 use crate::cli::campaign::{Place, SummaryOptions, pages};
-use crate::cli::hunt::output::{report_hunt, write_findings};
+use crate::cli::hunt::output::{report_hunt, write_bug_reports};
 use crate::cli::shared::shards::{Mergeable, ShardResult, merge};
 use crate::cli::sim::shards::ShardedSeeds;
 use crate::cli::{check, fail, sim};
@@ -199,7 +199,7 @@ pub(super) fn page_of(directory: &Path) -> Result<Option<MergedPage>, Failure> {
         );
     }
     if let Some(found) = stored.hunt_summary(&summary, &paths) {
-        write_findings(&found, &paths);
+        write_bug_reports(&found, &paths);
     }
     let view = stored.view(&mut summary, &paths, &place);
     let page = render_page(&place, &view, &stored, Stage::Finished);

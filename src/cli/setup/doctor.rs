@@ -105,14 +105,14 @@ fn run_probes(runtime: &tokio::runtime::Runtime, arguments: &DoctorArguments) ->
     };
     let mut is_missing = false;
     if let Some(SelectedStore(system, _)) = &arguments.store {
-        diagnosis.findings.retain(|finding| is_relevant(&**system, finding.area));
-        diagnosis.findings.splice(0..0, find_program(&**system));
-        let lacks_mounts = |finding: &ProbeReport| finding.faults == MOUNTS;
+        diagnosis.reports.retain(|report| is_relevant(&**system, report.area));
+        diagnosis.reports.splice(0..0, find_program(&**system));
+        let lacks_mounts = |report: &ProbeReport| report.faults == MOUNTS;
         match system.why_needs_namespaces() {
-            Some(_) => is_missing = diagnosis.findings.iter().any(lacks_mounts),
-            None => diagnosis.findings.retain(|finding| !lacks_mounts(finding)),
+            Some(_) => is_missing = diagnosis.reports.iter().any(lacks_mounts),
+            None => diagnosis.reports.retain(|report| !lacks_mounts(report)),
         }
-        is_missing |= diagnosis.findings.iter().any(prevents_runs);
+        is_missing |= diagnosis.reports.iter().any(prevents_runs);
     }
     if arguments.json {
         print_json(&diagnosis);
@@ -124,7 +124,7 @@ fn run_probes(runtime: &tokio::runtime::Runtime, arguments: &DoctorArguments) ->
 }
 
 fn format_diagnosis(diagnosis: &Diagnosis, store: Option<&SelectedStore>) -> Styled {
-    let Diagnosis { system, architecture, kernel, root, complete, findings, .. } = diagnosis;
+    let Diagnosis { system, architecture, kernel, root, complete, reports, .. } = diagnosis;
     let kernel = kernel.as_ref().map(|kernel| format!(" {kernel}")).unwrap_or_default();
     let user = if *root { "root" } else { "an ordinary user" };
     let tried = if *complete {
@@ -134,21 +134,21 @@ fn format_diagnosis(diagnosis: &Diagnosis, store: Option<&SelectedStore>) -> Sty
     };
     let mut blocks =
         vec![Block::line(format!("{system}{kernel} on {architecture}, as {user}; {tried}"))];
-    for area in findings.chunk_by(|one, next| one.area == next.area) {
-        let labels = area.iter().map(|finding| {
-            format!("  {}  {} ", if finding.can { "yes" } else { "no " }, finding.faults)
+    for area in reports.chunk_by(|one, next| one.area == next.area) {
+        let labels = area.iter().map(|report| {
+            format!("  {}  {} ", if report.can { "yes" } else { "no " }, report.faults)
         });
         let widths = labels.clone().map(|label| label.len() + 1);
         let label_width = widths.max().unwrap_or(0).min(MAX_LABEL_WIDTH);
         blocks.extend([Block::Gap, Block::line(area[0].area.title())]);
-        for (mut label, finding) in labels.zip(area) {
+        for (mut label, report) in labels.zip(area) {
             if label.len() >= label_width {
                 blocks.push(Block::line(std::mem::take(&mut label).trim_end()));
             }
-            blocks.push(Block::Rows { rows: vec![Row::text(label, &finding.said)], label_width });
+            blocks.push(Block::Rows { rows: vec![Row::text(label, &report.said)], label_width });
         }
     }
-    let failed = findings.iter().filter(|finding| !finding.can).count();
+    let failed = reports.iter().filter(|report| !report.can).count();
     let conclusion = match (failed, store) {
         (0, _) if !complete => return to_styled(&blocks, &look()),
         (0, Some(store)) => {

@@ -109,7 +109,7 @@ async fn partitions_and_pauses_cause_timeouts_and_a_crash_loses_memory() {
         let [.., indeterminate] = results.totals();
         assert!(indeterminate > 0, "the fault had no effect");
     }
-    assert!(killed.finding.is_some(), "{}", killed.why);
+    assert!(killed.counterexample.is_some(), "{}", killed.why);
     assert_eq!(killed.recovery.missing, None);
 }
 

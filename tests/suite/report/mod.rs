@@ -13,7 +13,7 @@ use rashomon_checker::internal::history::read::read_file;
 use rashomon_checker::internal::linearizability;
 use rashomon_checker::internal::linearizability::verdict::Verdict;
 use rashomon_checker::internal::model::built_in::Model;
-use rashomon_checker::internal::verdict::counterexample::Counterexample as Finding;
+use rashomon_checker::internal::verdict::counterexample::Counterexample;
 use rashomon_checker::verdict::Guarantees;
 use rashomon_checker::{History, VerdictKind};
 use rashomon_harness::internal::events::fault_log::{FaultSpan, LeaderChange};
@@ -102,7 +102,7 @@ at 1s cut leader | rest
         untested: false,
         why: explanation.sentence().to_owned(),
         model: model.to_string(),
-        finding: Some(Finding::of(&history, &explanation)),
+        finding: Some(Counterexample::of(&history, &explanation)),
         unchecked_refusals: 0,
         cause: Some(Cause {
             behind: None,
@@ -132,7 +132,7 @@ at 1s cut leader | rest
         run: dir.path().to_owned(),
         plan,
     };
-    let operations = Operations::of(&history, results.finding.as_ref());
+    let operations = Operations::of(&history, results.counterexample.as_ref());
     dir.write("report.html", html::render(&results, &operations))
 }
 

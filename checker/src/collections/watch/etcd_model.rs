@@ -89,7 +89,7 @@ pub(crate) fn compare(
         None => vec![not_compared("the requests were not found linearizable"); rules.len()],
     };
     let property =
-        |(rule, finding): (Rule, _)| Property { name: rule.name(), is_required: true, finding };
+        |(rule, result): (Rule, _)| Property { name: rule.name(), is_required: true, result };
     Ok(rules.into_iter().zip(results).map(property).collect())
 }
 

@@ -1,6 +1,6 @@
 //! Chooses how a violation is shortened.
 //!
-//! A model that knows which parts of its results are independent can [narrow](Specification::narrow)
+//! A model that knows which parts of its results are independent can narrow
 //! a violation itself. Otherwise the [shrinker](super) removes whole operations. It needs quadratic
 //! time, so in a long history it starts from an [excerpt](Prefix::violating_excerpt).
 

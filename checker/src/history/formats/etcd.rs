@@ -214,7 +214,7 @@ mod tests {
             let collection = Collection::suggest(&history).expect("a collection");
             let rows = collection.check(&history).expect("watches");
             let violated =
-                rows.iter().filter(|row| matches!(row.finding, GuaranteeResult::Violated(_)));
+                rows.iter().filter(|row| matches!(row.result, GuaranteeResult::Violated(_)));
             violated.map(|row| row.name).collect()
         };
         assert_eq!(violated(watch_json(&[2, 3, 5])), [""; 0]);

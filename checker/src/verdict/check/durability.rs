@@ -45,8 +45,8 @@ pub(crate) fn check_no_lost_writes(
     let marker = history.named_events().iter().find(|event| &*event.f == FINAL_READS)?;
     let finals = history.operations().filter(|operation| operation.follows(marker));
     let lines = finals.filter_map(|it| Some(it.return_place()?.effective_line())).collect();
-    let finding = check(history, transactions, &lines, given.clocks == Clocks::PERFECT);
-    Some(Row::of(Guarantee::NoLostWrites.as_str(), true, finding, history))
+    let result = check(history, transactions, &lines, given.clocks == Clocks::PERFECT);
+    Some(Row::of(Guarantee::NoLostWrites.as_str(), true, result, history))
 }
 
 /// Checks that the final reads, whose line numbers are in `finals`, show all committed writes. If

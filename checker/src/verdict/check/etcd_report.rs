@@ -99,8 +99,8 @@ pub(crate) fn watch_rows(
     let run = report.witness.as_ref().map(|_| &run);
     let properties = etcd_model::compare(&history, requests, run, &violated, budget);
     for property in properties.map_err(|error| failed(error.into()))? {
-        let is_untested = property.finding == GuaranteeResult::Held { tested: 0 };
-        let row = Row::of(property.name, !required.is_empty(), property.finding, &history);
+        let is_untested = property.result == GuaranteeResult::Held { tested: 0 };
+        let row = Row::of(property.name, !required.is_empty(), property.result, &history);
         match rows.iter_mut().find(|own| own.guarantee == row.guarantee) {
             Some(own) => *own = row,
             None if is_untested => {}

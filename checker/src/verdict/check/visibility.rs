@@ -68,11 +68,11 @@ impl Visibility {
                 format!("{} has no operation `{}`; expected read or write", self.name(), other.f());
             return Err(CollectionError { place: other.call_place(), what });
         }
-        let finding = match self {
+        let result = match self {
             Visibility::Comments => check_comments_workload(history)?,
             Visibility::Sequential => check_sequential_workload(history)?,
         };
-        Ok(Row::of("writes-visible-in-order", true, finding, history))
+        Ok(Row::of("writes-visible-in-order", true, result, history))
     }
 }
 
@@ -85,7 +85,7 @@ fn malformed_read_error(read: Operation<'_>, expected: &str) -> CollectionError 
     CollectionError { place: read.return_place().unwrap_or(read.call_place()), what }
 }
 
-fn violation_finding(read: Operation<'_>, what: &str, writes: &[Operation<'_>]) -> GuaranteeResult {
+fn violated(read: Operation<'_>, what: &str, writes: &[Operation<'_>]) -> GuaranteeResult {
     let place = read.return_place().unwrap_or(read.call_place());
     let proof = writes.iter().chain([&read]).map(|it| it.id()).collect();
     GuaranteeResult::Violated(Violation::new(
@@ -129,7 +129,7 @@ fn check_comments_workload(history: &History) -> Result<GuaranteeResult, Collect
             let (new, old) = (latest.input(), missing.input());
             let what =
                 format!("{new} without {old}, which was acknowledged before {new} was written");
-            return Ok(violation_finding(read, &what, &[*missing, *latest]));
+            return Ok(violated(read, &what, &[*missing, *latest]));
         }
     }
     Ok(GuaranteeResult::Held { tested })
@@ -155,7 +155,7 @@ fn check_sequential_workload(history: &History) -> Result<GuaranteeResult, Colle
         tested += u64::from(first + 1 < subkeys.len());
         if subkeys[first..].iter().any(Value::is_nil) {
             let what = format!("{} without a subkey that was written before it", subkeys[first]);
-            return Ok(violation_finding(read, &what, &[]));
+            return Ok(violated(read, &what, &[]));
         }
     }
     Ok(GuaranteeResult::Held { tested })

@@ -295,12 +295,12 @@ impl Row {
     pub(crate) fn of(
         guarantee: &'static str,
         given: bool,
-        finding: GuaranteeResult,
+        result: GuaranteeResult,
         history: &History,
     ) -> Self {
         let line = |id: &OpId| OperationLine::of(history, *id);
         let row = Row::new(guarantee, given, Status::Held);
-        match finding {
+        match result {
             GuaranteeResult::Held { tested } => Row { tested: Some(tested), ..row },
             GuaranteeResult::Unknown { why } => {
                 Row { verdict: Status::Unknown, why: Some(why), ..row }
@@ -423,9 +423,9 @@ impl GuaranteeCheck<'_> {
     /// Returns a row for each guarantee of `answer`, and one more if they do not hold together.
     fn rows_of(&self, answer: Answer, history: &History) -> Vec<Row> {
         let Answer { rows, together, uncheckable, .. } = answer;
-        let row = |result::Row { guarantee, finding }| {
+        let row = |result::Row { guarantee, result }| {
             let is_given = self.guarantees.others.contains(&guarantee);
-            let row = Row::of(guarantee.as_str(), is_given, finding, history);
+            let row = Row::of(guarantee.as_str(), is_given, result, history);
             match uncheckable.iter().find(|(other, _)| *other == guarantee) {
                 // A conflict can involve a guarantee that cannot fail on its own.
                 Some((_, why)) if row.verdict == Status::Held && together.is_none() => {
@@ -479,7 +479,7 @@ pub(super) fn collection_rows(
     let properties = collection.check_within(history, budget)?.into_iter();
     let row = |property: Property| {
         let is_given = property.is_required && is_given(&property);
-        Row::of(property.name, is_given, property.finding, history)
+        Row::of(property.name, is_given, property.result, history)
     };
     Ok(properties.map(row).collect())
 }

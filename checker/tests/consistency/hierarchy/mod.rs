@@ -72,7 +72,7 @@ fn compare_seed(seed: u64, max_ops: usize, tally: &mut Tally) {
     let options = Options::default();
     let rows = [check(&checked, &others, &options), check(&plain, &timed, &options)].concat();
     let findings: BTreeMap<Guarantee, GuaranteeResult> =
-        rows.into_iter().map(|row| (row.guarantee, row.finding)).collect();
+        rows.into_iter().map(|row| (row.guarantee, row.result)).collect();
     for (model, finding) in &findings {
         let count = match finding {
             GuaranteeResult::Held { .. } => 0,
@@ -117,7 +117,7 @@ fn check_violation(seed: u64, model: Guarantee, ops: &[Op], violation: &Violatio
         .map(|id| by_call[id.0 as usize].clone())
         .collect();
     let rows = check(&history(&proof, None), &[model], &Options::default());
-    let is_proof = matches!(rows[0].finding, GuaranteeResult::Violated(_));
+    let is_proof = matches!(rows[0].result, GuaranteeResult::Violated(_));
     assert!(
         is_proof,
         "seed {seed}: {model}: {violation:#?} is not a counterexample: {}",

@@ -69,8 +69,8 @@ pub(super) struct Conflict {
 
 impl Conflict {
     /// Extracts the conflict from a linearizability violation.
-    pub(super) fn from_linearizability_violation(finding: &Counterexample) -> Self {
-        let explanation = &finding.explanation;
+    pub(super) fn from_linearizability_violation(counterexample: &Counterexample) -> Self {
+        let explanation = &counterexample.explanation;
         let with = |roles: &[Role]| {
             let of = |role: &Role| explanation.proof.iter().find(|evidence| evidence.role == *role);
             roles.iter().find_map(of).map(|evidence| evidence.operation)

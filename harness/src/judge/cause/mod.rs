@@ -52,7 +52,7 @@ pub struct Case<'a> {
     /// The run's faults and leader changes.
     pub coverage: &'a Coverage,
     /// The linearizability violation, if there is one.
-    pub finding: Option<&'a Counterexample>,
+    pub counterexample: Option<&'a Counterexample>,
     /// The result of checking each guarantee.
     pub guarantees: &'a [Row],
     /// The system's name and settings; empty if unknown.
@@ -64,13 +64,13 @@ impl Cause {
     /// to report about it.
     pub fn of(case: &Case<'_>) -> Option<Self> {
         let row = guarantees::first_violated(case.guarantees);
-        let conflict = match (case.finding, row) {
+        let conflict = match (case.counterexample, row) {
             // `case.guarantees` is empty if only linearizability was checked.
-            (Some(finding), None) if case.guarantees.is_empty() => {
-                Conflict::from_linearizability_violation(finding)
+            (Some(counterexample), None) if case.guarantees.is_empty() => {
+                Conflict::from_linearizability_violation(counterexample)
             }
-            (Some(finding), Some(row)) if row.guarantee == LINEARIZABLE => {
-                Conflict::from_linearizability_violation(finding)
+            (Some(counterexample), Some(row)) if row.guarantee == LINEARIZABLE => {
+                Conflict::from_linearizability_violation(counterexample)
             }
             (_, row) => Conflict::from_guarantee_violation(case.history, row?)?,
         };

@@ -86,13 +86,13 @@ fn diagnose_events(events: &[Event], guarantees: &str, system: &str) -> Cause {
     let options = options::Options::default();
     let guarantee_check = GuaranteeCheck { guarantees: &given, all: false, options: &options };
     let rows = guarantee_check.rows(&history, given.linearizable.then_some(&verdict));
-    let finding = match &verdict {
+    let counterexample = match &verdict {
         Verdict::Invalid(explanation) => Some(Counterexample::of(&history, explanation)),
         _ => None,
     };
     let coverage = coverage(&history);
-    let (finding, guarantees) = (finding.as_ref(), &*rows);
-    let case = Case { history: &history, coverage: &coverage, finding, guarantees, system };
+    let (counterexample, guarantees) = (counterexample.as_ref(), &*rows);
+    let case = Case { history: &history, coverage: &coverage, counterexample, guarantees, system };
     Cause::of(&case).expect("a guarantee is violated")
 }
 
@@ -268,7 +268,7 @@ fn diagnosis_of_a_transaction_lost_after_a_kill_mentions_the_restart() {
         let judged = isolation::check(&history, (&levels, &[]), true).expect("transactions");
         let (coverage, guarantees) = (coverage(&history), &*judged.rows);
         let (history, coverage) = (&history, &coverage);
-        let case = Case { history, coverage, finding: None, guarantees, system: "postgres" };
+        let case = Case { history, coverage, counterexample: None, guarantees, system: "postgres" };
         let cause = Cause::of(&case).unwrap_or_else(|| panic!("{guarantees:#?}"));
         assert!(
             cause

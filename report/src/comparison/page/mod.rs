@@ -115,8 +115,8 @@ fn counterexamples(column: usize, store: &StoreSummary) -> Vec<Block> {
 
 fn example_section(id: &str, title: String, example: &Example) -> Block {
     let plain = |line| DisplayedOperation { line, role: None, culprit: false };
-    let shown: Vec<DisplayedOperation<'_>> = match &example.finding {
-        Some(finding) => displayed_operations::from_linearizability_finding(finding),
+    let shown: Vec<DisplayedOperation<'_>> = match &example.counterexample {
+        Some(counterexample) => displayed_operations::from_counterexample(counterexample),
         None => example.operations.iter().map(plain).collect(),
     };
     let figure = match &example.transactions {

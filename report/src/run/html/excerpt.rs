@@ -27,7 +27,7 @@ impl Excerpt {
         let (mut drawing, mut crash_points) = (String::new(), String::new());
         write_transactions(&mut drawing, page);
         if !shown.is_empty() {
-            drawing += &render_counterexample_figure(page, page.finding, &shown);
+            drawing += &render_counterexample_figure(page, page.counterexample, &shown);
         }
         write_crash_points(&mut crash_points, page, &shown);
         // Quotes in text are escaped, so only links match.

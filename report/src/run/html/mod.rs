@@ -29,8 +29,9 @@ use rashomon_checker::VerdictKind;
 use rashomon_checker::internal::common::text::truncate_with_ellipsis;
 use rashomon_checker::internal::explain::Explanation;
 use rashomon_checker::internal::verdict::check::self_checked::SELF_CHECKED;
-use rashomon_checker::internal::verdict::counterexample::Counterexample as Finding;
-use rashomon_checker::internal::verdict::finding::{self, Findings};
+use rashomon_checker::internal::verdict::counterexample::Counterexample;
+use rashomon_checker::internal::verdict::finding::Finding;
+use rashomon_checker::internal::verdict::finding::Findings;
 use rashomon_checker::internal::verdict::guarantees::{self, LINEARIZABLE, Row};
 use rashomon_harness::internal::operation::statistics::FunctionSummary;
 use rashomon_harness::internal::results::cause::Cause;
@@ -66,7 +67,7 @@ pub struct Page<'a> {
     /// Name of the model that the history was checked against.
     pub model: &'a str,
     /// The counterexample, if the history is not linearizable.
-    pub finding: Option<&'a Finding>,
+    pub counterexample: Option<&'a Counterexample>,
     /// The diagnosis of the violation, if there is one.
     pub cause: Option<&'a Cause>,
     /// The result for each guarantee that was checked.
@@ -107,7 +108,7 @@ impl<'a> Page<'a> {
             hint: None,
             proof: "",
             model: &results.model,
-            finding: results.finding.as_ref(),
+            counterexample: results.counterexample.as_ref(),
             cause: results.cause.as_ref(),
             guarantees: &results.guarantees,
             findings: &results.findings,
@@ -122,7 +123,7 @@ impl<'a> Page<'a> {
     }
 
     /// Returns the findings that the table of guarantees does not show.
-    fn other_findings(&self) -> impl Iterator<Item = &'a finding::Finding> {
+    fn other_findings(&self) -> impl Iterator<Item = &'a Finding> {
         let in_table = Findings::of_rows(self.guarantees);
         self.findings.iter().filter(move |other| in_table.iter().all(|own| own != *other))
     }
@@ -135,10 +136,10 @@ impl<'a> Page<'a> {
 
     /// Keeps the counterexample to linearizability only if it decides the verdict.
     fn without_allowed_anomaly(&self) -> Self {
-        let is_finding_decisive = guarantees::first_violated(self.guarantees)
+        let is_counterexample_decisive = guarantees::first_violated(self.guarantees)
             .map_or(self.claims_linearizability(), |row| row.guarantee == LINEARIZABLE);
         Page {
-            finding: self.finding.filter(|_| is_finding_decisive),
+            counterexample: self.counterexample.filter(|_| is_counterexample_decisive),
             why: self.why,
             ..self.clone()
         }
@@ -146,8 +147,8 @@ impl<'a> Page<'a> {
 
     /// Returns the operations that the figure of the counterexample shows.
     fn counterexample(&self) -> Vec<DisplayedOperation<'a>> {
-        match (self.finding, guarantees::first_violated(self.guarantees)) {
-            (Some(finding), _) => displayed_operations::from_linearizability_finding(finding),
+        match (self.counterexample, guarantees::first_violated(self.guarantees)) {
+            (Some(finding), _) => displayed_operations::from_counterexample(finding),
             (None, Some(row)) => displayed_operations::from_guarantee_row(row),
             (None, None) => Vec::new(),
         }
@@ -240,7 +241,7 @@ pub(crate) fn what_went_wrong(name: &str, is_guarantee: bool) -> String {
 /// Writes the sticky header: the verdict, its cause, and the name of the run.
 fn write_header(html: &mut String, page: &Page<'_>) {
     let (_, sign) = verdict_class_and_icon(page.verdict);
-    let cause = match (guarantees::first_violated(page.guarantees), page.finding) {
+    let cause = match (guarantees::first_violated(page.guarantees), page.counterexample) {
         (Some(row), _) if row.guarantee != LINEARIZABLE => Some((&*row.guarantee, true)),
         (_, Some(finding)) => Some((finding.explanation.cause.as_str(), false)),
         _ => None,
@@ -271,7 +272,7 @@ fn write_explanation(
     write_headline(html, page);
     write_transactions(html, page);
     if !shown.is_empty() {
-        *html += &render_counterexample_figure(page, page.finding, shown);
+        *html += &render_counterexample_figure(page, page.counterexample, shown);
     }
     for warning in warnings {
         let _ = write!(html, "<p><b>Warning:</b> {}.</p>", prose_html(warning));
@@ -288,7 +289,8 @@ fn write_explanation(
     if page.verdict != VerdictKind::Valid {
         write_reproduce_command(html, page);
     }
-    *html += &page.finding.map_or(String::new(), counterexample::step_table::render_step_table);
+    *html +=
+        &page.counterexample.map_or(String::new(), counterexample::step_table::render_step_table);
     *html += &page.run.map_or(String::new(), |run| {
         messages::simulated_messages::render_simulated_messages(&run.messages, shown)
     });
@@ -298,7 +300,7 @@ fn write_explanation(
 fn write_headline(html: &mut String, page: &Page<'_>) {
     const MAX_CHARS: usize = 300;
     let is_long = page.why.chars().count() > MAX_CHARS;
-    let explanation = page.finding.map(|finding| &finding.explanation);
+    let explanation = page.counterexample.map(|finding| &finding.explanation);
     let shorter =
         explanation.filter(|it| is_long && it.sentence() == page.why).map(Explanation::headline);
     let headline = truncate_with_ellipsis(shorter.as_deref().unwrap_or(page.why), MAX_CHARS);
@@ -362,7 +364,7 @@ fn write_reproduce_command(html: &mut String, page: &Page<'_>) {
 /// linearizability.
 fn render_counterexample_figure(
     page: &Page<'_>,
-    finding: Option<&Finding>,
+    finding: Option<&Counterexample>,
     shown: &[DisplayedOperation<'_>],
 ) -> String {
     let caption = finding.map_or(NOT_TO_SCALE_CAPTION.to_owned(), |finding| {
@@ -383,7 +385,7 @@ const NOT_TO_SCALE_CAPTION: &str =
 const MAX_UNFOLDED_BYTES: usize = 100;
 
 fn counterexample_caption(
-    finding: &Finding,
+    finding: &Counterexample,
     shown: &[DisplayedOperation<'_>],
     page: &Page<'_>,
 ) -> String {

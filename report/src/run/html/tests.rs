@@ -8,9 +8,7 @@ use rashomon_checker::VerdictKind;
 use rashomon_checker::internal::consistency::hierarchy::constraint_graph::Reason;
 use rashomon_checker::internal::explain::Explanation;
 use rashomon_checker::internal::history::operation::{OpId, Outcome};
-use rashomon_checker::internal::verdict::counterexample::{
-    Counterexample as Finding, OperationLine,
-};
+use rashomon_checker::internal::verdict::counterexample::{Counterexample, OperationLine};
 use rashomon_checker::internal::verdict::guarantees::{LINEARIZABLE, OrderConstraint, Row, Status};
 use rashomon_checker::verdict::Guarantees;
 use rashomon_harness::internal::events::fault_log::{FaultSpan, LeaderChange};
@@ -159,7 +157,7 @@ fn sample_results(verdict: VerdictKind, why: &str, operations: &[OperationLine])
         untested: false,
         why: why.into(),
         model: "cas-register".into(),
-        finding: None,
+        counterexample: None,
         cause: None,
         guarantees: Vec::new(),
         recovery: Recovery { took_ms: Some(412), ..Recovery::default() },
@@ -342,7 +340,7 @@ fn stale_read_run(text: &str) -> (Results, Vec<OperationLine>) {
     }))
     .unwrap();
     let minimal = operations.iter().filter(|line| chosen.contains(&line.id)).cloned().collect();
-    results.finding = Some(Finding { explanation, minimal, beside: Vec::new() });
+    results.counterexample = Some(Counterexample { explanation, minimal, beside: Vec::new() });
     let message = |ms, from: &str, status, body: &str| MessageLine {
         time_ns: ms * NANOS_PER_MS,
         from: format!("{from}{text}"),
@@ -472,7 +470,7 @@ fn a_history_without_timestamps_is_drawn_in_event_order() {
     let (mut results, mut operations) = stale_read_run("");
     let remove_times = |line: &mut OperationLine| (line.from_ns, line.to_ns) = (None, None);
     operations.iter_mut().for_each(remove_times);
-    results.finding.as_mut().unwrap().minimal.iter_mut().for_each(remove_times);
+    results.counterexample.as_mut().unwrap().minimal.iter_mut().for_each(remove_times);
     let page = render(&results, &operations);
     assert!(page.contains("order of events") && page.contains("\"timed\":false"));
     assert!(!page.contains("class=\"band\"") && !page.contains("class=\"plot\""));
@@ -490,12 +488,12 @@ fn timeline_window_is_centred_on_the_violation() {
 #[test]
 fn a_large_counterexample_keeps_its_proof_and_latest_operations() {
     let (mut results, operations) = stale_read_run("");
-    let finding = results.finding.as_mut().unwrap();
+    let finding = results.counterexample.as_mut().unwrap();
     let others =
         operations[..200].iter().filter(|line| !finding.explanation.minimal.contains(&line.id));
     finding.minimal.extend(others.cloned());
     finding.explanation.minimal = finding.minimal.iter().map(|line| line.id).collect();
-    let drawn = displayed_operations::from_linearizability_finding(finding);
+    let drawn = displayed_operations::from_counterexample(finding);
     assert_eq!(drawn.len(), 60);
     assert_eq!(drawn.iter().filter(|shown| shown.role.is_some()).count(), 3);
     assert!(drawn.iter().any(|shown| shown.culprit));

@@ -7,9 +7,7 @@ use std::fmt::Write;
 use rashomon_checker::internal::common::sort;
 use rashomon_checker::internal::common::text::one_line;
 use rashomon_checker::internal::explain::diagram::{Bar, Style};
-use rashomon_checker::internal::verdict::counterexample::{
-    Counterexample as Finding, OperationLine,
-};
+use rashomon_checker::internal::verdict::counterexample::{Counterexample, OperationLine};
 use rashomon_checker::internal::verdict::guarantees::{self, LINEARIZABLE};
 use rashomon_harness::internal::text::figures::many;
 use rashomon_harness::results::Results;
@@ -23,9 +21,13 @@ use crate::run::client_name::client_name;
 
 /// Formats a linearizability counterexample for a terminal with this `width`: a diagram, and the
 /// results that would have been valid.
-pub fn linearizability_counterexample(finding: &Finding, width: Option<usize>) -> String {
-    let mut text = starting_state(finding) + &draw_or_list(&operations_of_finding(finding), width);
-    let legal = &finding.explanation.legal;
+pub fn linearizability_counterexample(
+    counterexample: &Counterexample,
+    width: Option<usize>,
+) -> String {
+    let mut text = starting_state(counterexample)
+        + &draw_or_list(&operations_of_counterexample(counterexample), width);
+    let legal = &counterexample.explanation.legal;
     if !legal.is_empty() {
         text += &format!("\nvalid results for the marked operation: {}\n", legal.join(", "));
     }
@@ -37,17 +39,17 @@ pub fn linearizability_counterexample(finding: &Finding, width: Option<usize>) -
 
 /// Like [`linearizability_counterexample`], but leaves out operations and the middle of long values,
 /// so that the result fits on a screen. It keeps the operations of the proof, and then the latest.
-pub fn short_counterexample(finding: &Finding, width: Option<usize>) -> String {
+pub fn short_counterexample(counterexample: &Counterexample, width: Option<usize>) -> String {
     const OPERATIONS_MAX: usize = 20;
-    let mut short = finding.clone();
-    let total = finding.shown().len();
+    let mut short = counterexample.clone();
+    let total = counterexample.shown().len();
     let is_proof = |line: &OperationLine| {
-        finding.is_stuck(line)
-            || finding.explanation.proof.iter().any(|step| step.operation == line.id)
+        counterexample.is_stuck(line)
+            || counterexample.explanation.proof.iter().any(|step| step.operation == line.id)
     };
     short.minimal.append(&mut short.beside);
     sort::by(&mut short.minimal, |operation| {
-        Reverse((finding.is_stuck(operation), is_proof(operation), operation.call))
+        Reverse((counterexample.is_stuck(operation), is_proof(operation), operation.call))
     });
     short.minimal.truncate(OPERATIONS_MAX);
     for line in short.minimal.iter_mut().filter(|line| line.label.len() > MAX_DIAGRAM_WIDTH) {
@@ -59,7 +61,7 @@ pub fn short_counterexample(finding: &Finding, width: Option<usize>) -> String {
             "only {OPERATIONS_MAX} of the counterexample's {total} operations are shown; --verbose shows all\n"
         );
     }
-    if !finding.explanation.is_minimal {
+    if !counterexample.explanation.is_minimal {
         text += "the counterexample is not minimal, so some of its operations may be irrelevant\n";
     }
     text
@@ -101,17 +103,17 @@ pub fn fit_on_screen(text: String) -> String {
 
 fn counterexample_with(
     results: &Results,
-    format: fn(&Finding, Option<usize>) -> String,
+    format: fn(&Counterexample, Option<usize>) -> String,
     width: Option<usize>,
 ) -> String {
     let broken = results.first_violated();
     if let Some(row) = broken.filter(|row| row.guarantee != LINEARIZABLE) {
         return format!("{} is violated:\n{}", row.guarantee, evidence_within(row, width));
     }
-    if let Some(finding) = &results.finding {
+    if let Some(counterexample) = &results.counterexample {
         return match results.guarantees_linearizable() {
-            true => format(finding, width),
-            false => allowed_anomaly_heading(LINEARIZABLE) + &format(finding, width),
+            true => format(counterexample, width),
+            false => allowed_anomaly_heading(LINEARIZABLE) + &format(counterexample, width),
         };
     }
     let row = results.guarantees.iter().find(|row| row.transactions.is_some());
@@ -138,17 +140,19 @@ pub fn evidence_within(row: &guarantees::Row, width: Option<usize>) -> String {
 }
 
 /// Returns the line with the counterexample's starting state, unless that is the initial state.
-pub(super) fn starting_state(finding: &Finding) -> String {
-    let start = finding.explanation.start.as_ref();
+pub(super) fn starting_state(counterexample: &Counterexample) -> String {
+    let start = counterexample.explanation.start.as_ref();
     start.map_or(String::new(), |start| format!("starting state: {}\n", start.state))
 }
 
 /// Returns the operations to show, each with whether it is the one that cannot be linearized.
-pub(super) fn operations_of_finding(finding: &Finding) -> Vec<(&OperationLine, bool)> {
-    finding.shown().into_iter().map(|line| (line, finding.is_stuck(line))).collect()
+pub(super) fn operations_of_counterexample(
+    counterexample: &Counterexample,
+) -> Vec<(&OperationLine, bool)> {
+    counterexample.shown().into_iter().map(|line| (line, counterexample.is_stuck(line))).collect()
 }
 
-/// Like [`operations_of_finding`], for another guarantee.
+/// Like [`operations_of_counterexample`], for another guarantee.
 pub(super) fn operations_of_row(row: &guarantees::Row) -> Vec<(&OperationLine, bool)> {
     row.operations.iter().map(|line| (line, false)).collect()
 }
@@ -227,9 +231,11 @@ mod tests {
         let limits = Options { explanation_limit: Limit::Steps(0), ..Options::default() };
         let report =
             Spec::new().limits(limits).check_reader(history.as_bytes(), "history").unwrap();
-        let finding = report.counterexample.unwrap();
-        let (full, short) =
-            (linearizability_counterexample(&finding, None), short_counterexample(&finding, None));
+        let counterexample = report.counterexample.unwrap();
+        let (full, short) = (
+            linearizability_counterexample(&counterexample, None),
+            short_counterexample(&counterexample, None),
+        );
         assert!(full.lines().count() >= 300 && short.lines().count() <= 40, "{short}");
         for words in ["read -> 7", "only 20 of the counterexample's 300", "not minimal"] {
             assert!(short.contains(words), "{short}");

@@ -234,7 +234,7 @@ pub(crate) fn verdict_colour(verdict: VerdictKind) -> Ink {
 /// Returns the text of the verdict line.
 fn verdict_headline(results: &Results) -> String {
     let decisive = results.findings.decisive().map(|finding| finding.kind);
-    match (&results.finding, results.first_violated()) {
+    match (&results.counterexample, results.first_violated()) {
         _ if decisive.is_some_and(|kind| kind != FindingKind::Guarantee) => results.why.clone(),
         (Some(finding), Some(row)) if row.guarantee == LINEARIZABLE => {
             final_readers::named(finding, &finding.explanation.brief())
@@ -246,8 +246,9 @@ fn verdict_headline(results: &Results) -> String {
 /// Draws the counterexample with the faults around it, or lists it if it is long.
 fn format_counterexample(results: &Results, look: &Look) -> Styled {
     let Some(row) = results.first_violated() else { return Styled::default() };
-    let finding = results.finding.as_ref().filter(|_| row.guarantee == LINEARIZABLE);
-    let shown = finding.map_or_else(|| proof::operations_of_row(row), proof::operations_of_finding);
+    let finding = results.counterexample.as_ref().filter(|_| row.guarantee == LINEARIZABLE);
+    let shown =
+        finding.map_or_else(|| proof::operations_of_row(row), proof::operations_of_counterexample);
     let is_drawn = row.transactions.is_none() && (1..=MAX_DRAWN_OPERATIONS).contains(&shown.len());
     match finding {
         _ if is_drawn => {
@@ -298,7 +299,9 @@ fn format_other_violations(results: &Results, look: &Look) -> Styled {
     };
     let mut also: Vec<String> =
         results.guarantees.iter().filter(is_other).map(|row| row.guarantee.to_string()).collect();
-    if let Some(finding) = results.finding.as_ref().filter(|_| broken.guarantee == LINEARIZABLE) {
+    if let Some(finding) =
+        results.counterexample.as_ref().filter(|_| broken.guarantee == LINEARIZABLE)
+    {
         let keys = &finding.explanation.also_violated;
         let named = keys.iter().take(MAX_KEYS).cloned().collect::<Vec<_>>().join(", ");
         let more = if keys.len() > MAX_KEYS { ", …" } else { "" };

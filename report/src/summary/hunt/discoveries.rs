@@ -18,10 +18,10 @@ const HEIGHT: f64 = 150.0;
 const MAX_INTERVALS: f64 = 5.0;
 
 /// Draws the plot for a hunt that ran for `seconds`.
-pub(super) fn draw(findings: &[SuspectedBug], seconds: f64) -> String {
-    let mut found: Vec<(usize, &SuspectedBug)> = (1..).zip(findings).collect();
+pub(super) fn draw(bugs: &[SuspectedBug], seconds: f64) -> String {
+    let mut found: Vec<(usize, &SuspectedBug)> = (1..).zip(bugs).collect();
     sort::with(&mut found, |(_, a), (_, b)| a.found_after.total_cmp(&b.found_after));
-    let last = found.last().map(|(_, finding)| finding.found_after);
+    let last = found.last().map(|(_, bug)| bug.found_after);
     let end = seconds.max(last.unwrap_or(0.0)).max(1.0);
     let step = round_tick_interval((found.len() as f64 / MAX_INTERVALS).max(1.0)) as usize;
     let top = found.len().max(1).next_multiple_of(step);
@@ -57,13 +57,13 @@ pub(super) fn draw(findings: &[SuspectedBug], seconds: f64) -> String {
     }
     let mut corners = vec![(x_of(0.0), y_of(0))];
     let mut marks = String::new();
-    for (before, (number, finding)) in found.iter().enumerate() {
-        let (x, y) = (x_of(finding.found_after), y_of(before + 1));
+    for (before, (number, bug)) in found.iter().enumerate() {
+        let (x, y) = (x_of(bug.found_after), y_of(before + 1));
         let _ = write!(
             marks,
-            r##"<a href="#finding-{number}"><circle cx="{x}" cy="{y}" r="4"/><title>{number}. {}, after {}</title></a>"##,
-            escape_html(&finding.title),
-            elapsed(finding.found_after),
+            r##"<a href="#bug-{number}"><circle cx="{x}" cy="{y}" r="4"/><title>{number}. {}, after {}</title></a>"##,
+            escape_html(&bug.title),
+            elapsed(bug.found_after),
         );
         corners.extend([(x.clone(), y_of(before)), (x, y)]);
     }

@@ -13,10 +13,10 @@ use rashomon_search::hunt::summary::Summary;
 fn headline(summary: &Summary) -> String {
     let runs = many(summary.counts.runs() as usize, "run");
     let waived: usize = summary.waived.iter().map(|waived| waived.seen).sum();
-    let mut sentence = match summary.findings.len() {
+    let mut sentence = match summary.bugs.len() {
         0 if summary.counts.valid == 0 => format!("no verdict in {runs}"),
         0 => format!("no finding in {}", many(summary.counts.valid as usize, "run")),
-        findings => format!("{} in {runs}", many(findings, "finding")),
+        bugs => format!("{} in {runs}", many(bugs, "finding")),
     };
     if waived > 0 {
         let verb = if waived == 1 { "was" } else { "were" };

@@ -14,7 +14,7 @@ use crate::document::Block;
 use crate::document::table::{Column, Table};
 use crate::document::text::Text;
 use crate::document::wording::properties::PropertyRow;
-use crate::run::finding::repeat_advice;
+use crate::run::bug_report::repeat_advice;
 use crate::summary::entry::{BUG_REPORT_FILE, BUG_REPORT_LABEL, Entry, REPORT_FILE};
 use crate::summary::fact::{Fact, Link};
 use crate::summary::page::kind_section_id;
@@ -32,14 +32,14 @@ pub fn view(summary: &Summary, store: &str, find_run: FindRun<'_>) -> SummaryVie
     view.title = format!("hunt of {store}");
     view.extent = elapsed(summary.seconds);
     view.headline = headline(summary);
-    if summary.counts.violations == 0 && !summary.findings.is_empty() {
-        view.sentence += &format!("; {} in reruns", many(summary.findings.len(), "finding"));
+    if summary.counts.violations == 0 && !summary.bugs.is_empty() {
+        view.sentence += &format!("; {} in reruns", many(summary.bugs.len(), "finding"));
     }
     view.sentence.extend(Shard::finding(&summary.missing).map(|gap| format!("; {}", gap.message)));
     view.sentence.extend(summary.missing_evidence.iter().map(|why| format!("; {why}")));
-    view.overview.extend(ranking(&summary.findings));
-    let findings = (1..).zip(&summary.findings);
-    view.kinds.extend(findings.map(|(number, found)| finding_entry(number, found, find_run)));
+    view.overview.extend(ranking(&summary.bugs));
+    let bugs = (1..).zip(&summary.bugs);
+    view.kinds.extend(bugs.map(|(number, found)| bug_entry(number, found, find_run)));
     view.notes.extend(summary.weaknesses.iter().map(|seen| weakness_note(seen, find_run)));
     view.notes.extend(tally::error_notes(&summary.doubts, &summary.tally));
     view.notes.extend(leftovers::notes(
@@ -51,7 +51,7 @@ pub fn view(summary: &Summary, store: &str, find_run: FindRun<'_>) -> SummaryVie
     view.properties = PropertyRow::of_hunt(&summary.properties);
     view.tested = coverage_rows(&summary.coverage);
     view.tested_briefly = Some(brief_rows(&summary.coverage));
-    let plot = Block::Figure(discoveries::draw(&summary.findings, summary.seconds));
+    let plot = Block::Figure(discoveries::draw(&summary.bugs, summary.seconds));
     view.figures.push(Block::section("Findings over time", [plot]));
     view
 }
@@ -88,28 +88,28 @@ fn report(run: Option<&str>, find_run: FindRun<'_>) -> Fact {
 }
 
 /// Returns a table of the findings with links to their sections, unless there are none.
-fn ranking(findings: &[SuspectedBug]) -> Option<Block> {
+fn ranking(bugs: &[SuspectedBug]) -> Option<Block> {
     let headings = ["#", "Severity", "Finding", "Seen in", "Reproduced"];
     let mut table = Table::new(headings.map(Column::new)).with_class("ranking").without_scrolling();
-    for (number, finding) in (1..).zip(findings) {
-        let rate = match finding.attempts {
+    for (number, bug) in (1..).zip(bugs) {
+        let rate = match bug.attempts {
             0 => "not measured".to_owned(),
-            runs => format!("{} of {runs}", finding.reproduced),
+            runs => format!("{} of {runs}", bug.reproduced),
         };
-        let severity = finding.severity.as_str();
+        let severity = bug.severity.as_str();
         table.push([
             Text::from(number.to_string()),
             Text::classed(format!("severity {}", severity.replace(' ', "-")), severity),
-            Text::link_to_section(&kind_section_id(number), &finding.title),
-            Text::from(many(finding.seen, "run")),
+            Text::link_to_section(&kind_section_id(number), &bug.title),
+            Text::from(many(bug.seen, "run")),
             Text::from(rate),
         ]);
     }
-    (!findings.is_empty()).then_some(Block::Table(table))
+    (!bugs.is_empty()).then_some(Block::Table(table))
 }
 
-fn finding_entry(number: usize, finding: &SuspectedBug, find_run: FindRun<'_>) -> Entry {
-    let run = finding.run.as_deref();
+fn bug_entry(number: usize, bug: &SuspectedBug, find_run: FindRun<'_>) -> Entry {
+    let run = bug.run.as_deref();
     let directory = run.and_then(find_run);
     let symptom = |(symptom, runs): &(Signature, usize)| {
         format!("{symptom}, in {}, counting reruns", many(*runs, "run"))
@@ -120,35 +120,35 @@ fn finding_entry(number: usize, finding: &SuspectedBug, find_run: FindRun<'_>) -
         path: file_path(run, BUG_REPORT_FILE, find_run),
     };
     let mut facts = vec![
-        Fact::example(&finding.why),
-        Fact::counterexample(&finding.proof),
-        Fact::logged(&finding.evidence),
-        Fact::text("severity", finding.severity.as_str()).into_detail(),
-        Fact::lines("symptoms", finding.symptoms.iter().map(symptom)).into_detail(),
-        Fact::text("first seen", format!("after {}", elapsed(finding.found_after))).into_detail(),
-        Fact::associations(&finding.associations),
-        Fact::schedule(&finding.schedule, finding.is_minimised),
-        Fact::command_of_run(&finding.command, directory.as_deref()),
-        Fact::text("rate", reproduction_rate(finding.reproduced, finding.attempts)),
+        Fact::example(&bug.why),
+        Fact::counterexample(&bug.proof),
+        Fact::logged(&bug.evidence),
+        Fact::text("severity", bug.severity.as_str()).into_detail(),
+        Fact::lines("symptoms", bug.symptoms.iter().map(symptom)).into_detail(),
+        Fact::text("first seen", format!("after {}", elapsed(bug.found_after))).into_detail(),
+        Fact::associations(&bug.associations),
+        Fact::schedule(&bug.schedule, bug.is_minimised),
+        Fact::command_of_run(&bug.command, directory.as_deref()),
+        Fact::text("rate", reproduction_rate(bug.reproduced, bug.attempts)),
     ];
     // A rare finding needs a command that repeats its run until it recurs.
-    let place = directory.map(|path| path.display().to_string()).or(finding.run.clone());
-    let repeat = place.and_then(|place| repeat_advice(finding, &place));
+    let place = directory.map(|path| path.display().to_string()).or(bug.run.clone());
+    let repeat = place.and_then(|place| repeat_advice(bug, &place));
     facts.extend(repeat.map(|command| Fact::command(&command).labelled("repeat")));
     facts.extend([
         report(run, find_run),
         Fact::links(BUG_REPORT_LABEL, run.map(bug_report)),
-        other_violations(&finding.others, find_run).into_detail(),
+        other_violations(&bug.others, find_run).into_detail(),
     ]);
-    let mut extent = format!("seen in {}", many(finding.seen, "run"));
-    extent.extend(finding.drill.iter().map(|activity| format!(" (drill: {activity})")));
+    let mut extent = format!("seen in {}", many(bug.seen, "run"));
+    extent.extend(bug.drill.iter().map(|activity| format!(" (drill: {activity})")));
     Entry {
         label: format!("Finding {number}"),
-        run: finding.run.clone(),
-        guarantee: Some(finding.signature.guarantee.clone()),
+        run: bug.run.clone(),
+        guarantee: Some(bug.signature.guarantee.clone()),
         facts,
-        known_issue: finding.known_issue.clone(),
-        ..Entry::titled(&finding.title, extent)
+        known_issue: bug.known_issue.clone(),
+        ..Entry::titled(&bug.title, extent)
     }
 }
 

@@ -184,7 +184,7 @@ fn example(kind: AnomalyKind, operations: Vec<OperationLine>, results: &Results)
         anomaly: None,
         cycle: Vec::new(),
         transactions: None,
-        finding: None,
+        counterexample: None,
         coverage: results.coverage.clone(),
     }
 }

@@ -4,7 +4,7 @@
 mod clock;
 mod cpu_load;
 pub mod executor;
-mod finding_tasks;
+mod bug_tasks;
 pub mod minimiser;
 pub mod stores;
 #[cfg(test)]
@@ -25,10 +25,10 @@ use super::search_space::{Choices, Space};
 use super::state::{Entry, Hunt};
 use super::trial::Trial;
 use crate::triage::record::{Cell, Ending};
+use bug_tasks::Task;
 use clock::Clock;
 use cpu_load::CpuIdleMeter;
 use executor::{Executor, Progress};
-use finding_tasks::Task;
 use stores::Stores;
 use trial_runner::TrialRunner;
 
@@ -195,7 +195,7 @@ impl Hunter {
         let most = self.limits.budget.as_secs_f64() * RESERVED_FRACTION;
         let reserve = hunt.tally().mean_seconds() - GRACE.as_secs_f64();
         self.time_left().as_secs_f64() <= reserve.clamp(0.0, most)
-            || self.limits.until_violation && hunt.findings() > 0
+            || self.limits.until_violation && hunt.bug_count() > 0
     }
 
     /// Executes the run for `seed`, then minimises the fault schedules of pending violations if
@@ -228,7 +228,7 @@ impl Hunter {
             end: self.end(),
         };
         // A resumed hunt may have findings that are still to be minimised.
-        self.work_on_findings(&runner);
+        self.work_on_bugs(&runner);
         if executor.is_stopped() || self.is_search_over(&self.state()) {
             return;
         }
@@ -237,7 +237,7 @@ impl Hunter {
         if let Some(rerun) = rerun {
             runner.add_rerun(rerun, |_, _| true);
         }
-        self.work_on_findings(&runner);
+        self.work_on_bugs(&runner);
     }
 
     /// Marks the job for `seed` as running, and returns `true`, if there is work and spare CPU
@@ -347,13 +347,13 @@ impl Hunter {
             && !(runner.plan)(&entry.note.trial).is_ok_and(|(_, plan)| is_traced(&plan));
         let has_worked = entry.has_worked();
         let (mut hunt, seed) = (self.state(), entry.record.seed);
-        let known = hunt.findings();
+        let known = hunt.bug_count();
         hunt.add(entry);
-        let findings = hunt.findings();
+        let bugs = hunt.bug_count();
         let Some(Entry { record, note }) = hunt.entry_of(seed) else { return };
         let is_first =
             || hunt.entries().filter(|it| it.record.ending == record.ending).count() == 1;
-        if findings > known || record.ending != Ending::Valid && is_first() {
+        if bugs > known || record.ending != Ending::Valid && is_first() {
             runner.executor.report(Progress::Run(record, &note.trial.setup));
         }
         let mut scheduler = self.scheduler();
@@ -365,7 +365,7 @@ impl Hunter {
             let runs = hunt.entries().count();
             runner.executor.report(Progress::Status(
                 self.time_left(),
-                [runs, findings],
+                [runs, bugs],
                 &hunt.coverage(),
             ));
         }

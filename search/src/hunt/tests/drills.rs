@@ -154,7 +154,7 @@ fn a_step_that_has_failed_is_left_out_of_later_drills() {
         |trial: &Trial| trial.timeline.targeted_crash_points().any(|point| *point == culprit);
     let (hunt, log) = hunt(&store(true), 150, fails);
     assert_eq!(
-        (hunt.findings(), log.iter().filter(|entry| fails(&entry.note.trial)).count()),
+        (hunt.bug_count(), log.iter().filter(|entry| fails(&entry.note.trial)).count()),
         (1, 1)
     );
 }
@@ -252,11 +252,11 @@ fn other_symptoms_in_the_drill_of_an_admin_action_are_a_finding_until_a_rerun_la
         let mut hunt = Hunt::default();
         hunt.add(plain.clone());
         hunt.add(failing(defrag.clone(), guarantees, &["kill", "admin defrag"]));
-        assert_eq!(hunt.findings(), findings, "{guarantees:?}");
+        assert_eq!(hunt.bug_count(), findings, "{guarantees:?}");
         let mut rerun = failing(defrag.clone(), guarantees, &["kill"]);
         rerun.record.round = 1;
         hunt.add(rerun);
-        assert_eq!(hunt.findings(), 1, "{guarantees:?}");
+        assert_eq!(hunt.bug_count(), 1, "{guarantees:?}");
     }
 }
 

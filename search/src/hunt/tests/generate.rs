@@ -269,7 +269,7 @@ fn faults_that_reproduce_a_known_violation_are_chosen_less_often() {
     let (hunt, log) = hunt(&store(false), 150, fails);
     let avoided = count(log);
     assert!(2 * avoided < usual, "{avoided} of {usual}");
-    assert_eq!(hunt.findings(), 1);
+    assert_eq!(hunt.bug_count(), 1);
 }
 
 #[test]
@@ -283,7 +283,7 @@ fn faults_that_rarely_reproduce_a_known_violation_are_still_chosen() {
     let (hunt, log) = hunt(&store(false), 300, fails);
     let chosen = count(log);
     assert!(5 * chosen > 4 * usual, "{chosen} of {usual}");
-    assert_eq!(hunt.findings(), 1);
+    assert_eq!(hunt.bug_count(), 1);
 }
 
 #[test]

@@ -135,7 +135,7 @@ fn a_title_names_a_crash_point_only_after_minimising_showed_the_need() {
     (entry.note.trial.timeline, entry.note.outcome) = timeline_with_six_crashes();
     let (mut hunt, point) = (Hunt::default(), disk_call_point(1));
     hunt.add(entry.clone());
-    let title = |hunt: &Hunt| summary(hunt).findings.remove(0).title;
+    let title = |hunt: &Hunt| summary(hunt).bugs.remove(0).title;
     assert_eq!((&*title(&hunt), hunt.unminimised().len()), ("stale read (linearizable)", 1));
     let shows = |it: &Timeline| it.targeted_crash_points().any(|it| *it == point);
     let found = minimise_against(&timeline_with_six_crashes(), shows).0;

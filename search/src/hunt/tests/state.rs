@@ -32,7 +32,7 @@ fn violation_without_faults_is_not_grouped_with_one_under_other_store_settings()
         second.note.outcome.effective = vec![0];
         hunt.add(first);
         hunt.add(second);
-        assert_eq!(hunt.findings(), findings, "{store}, {steps}");
+        assert_eq!(hunt.bug_count(), findings, "{store}, {steps}");
     }
 }
 
@@ -89,7 +89,7 @@ fn a_finding_describes_the_counterexample_that_it_shows() {
         evidence.violations = vec![worst.clone(), stale.clone()];
         let mut hunt = Hunt::default();
         hunt.add(entry);
-        assert_eq!(summary(&hunt).findings[0].why, expected, "{proof}");
+        assert_eq!(summary(&hunt).bugs[0].why, expected, "{proof}");
     }
 }
 
@@ -143,7 +143,7 @@ fn random_settings_do_not_split_a_finding() {
             (Ending::Violation, Some(violation("stale").signature));
         hunt.add(entry);
     }
-    assert_eq!((stores.len() > 2, hunt.findings()), (true, 1));
+    assert_eq!((stores.len() > 2, hunt.bug_count()), (true, 1));
 }
 
 /// Returns a reproduction with `kills` steps, which showed its finding in `reproduced` of `runs` runs.

@@ -145,8 +145,8 @@ pub(super) struct Audit<'a> {
 impl<'a> Audit<'a> {
     pub(super) fn new(case: &'a Case<'a>) -> Self {
         let rows = case.guarantees.iter().flat_map(|row| &row.operations).map(|line| line.id);
-        let proof = case.finding.into_iter().flat_map(|finding| {
-            let explanation = &finding.explanation;
+        let proof = case.counterexample.into_iter().flat_map(|counterexample| {
+            let explanation = &counterexample.explanation;
             explanation.proof.iter().map(|it| it.operation).chain([explanation.operation])
         });
         Audit { case, operations: rows.chain(proof).map(|id| case.history.operation(id)).collect() }

@@ -29,11 +29,12 @@ fn explain(verb: &str, first_server: &str) -> (String, bool) {
     let history = History::from_events(&events).unwrap();
     let verdict = check(&history, &"register".parse().unwrap(), &Options::default()).unwrap();
     let Verdict::Invalid(explanation) = &verdict else { panic!("{verdict:?}") };
-    let (finding, coverage) = (Counterexample::of(&history, explanation), coverage(&history));
+    let (counterexample, coverage) =
+        (Counterexample::of(&history, explanation), coverage(&history));
     let case = Case {
         history: &history,
         coverage: &coverage,
-        finding: Some(&finding),
+        counterexample: Some(&counterexample),
         guarantees: &[],
         system: "store.toml",
     };

@@ -46,8 +46,9 @@ fn audit_variants(run: &CheckedRun) -> Result<BTreeSet<&'static str>, String> {
             _ => {}
         }
         for system in [&*results.plan.store, "store.toml"] {
-            let (finding, guarantees) = (results.finding.as_ref(), &*results.guarantees);
-            let case = Case { history, coverage: &coverage, finding, guarantees, system };
+            let (counterexample, guarantees) =
+                (results.counterexample.as_ref(), &*results.guarantees);
+            let case = Case { history, coverage: &coverage, counterexample, guarantees, system };
             let Some(cause) = Cause::of(&case) else { continue };
             let describe =
                 |error| format!("{variant}, {system}: {error}\n  {}", cause.explanation());

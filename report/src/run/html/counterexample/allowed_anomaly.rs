@@ -3,7 +3,7 @@
 
 use rashomon_checker::VerdictKind;
 use rashomon_checker::internal::transactions::violation::Violation;
-use rashomon_checker::internal::verdict::counterexample::Counterexample as Finding;
+use rashomon_checker::internal::verdict::counterexample::Counterexample;
 use rashomon_checker::internal::verdict::guarantees::LINEARIZABLE;
 
 use super::{cycle, displayed_operations, step_table};
@@ -13,7 +13,7 @@ use crate::run::html::{Page, render_counterexample_figure, tables};
 
 /// A counterexample to a guarantee that the store does not claim.
 pub(crate) enum AllowedAnomaly<'a> {
-    NotLinearizable(&'a Finding),
+    NotLinearizable(&'a Counterexample),
     Isolation { level: &'a str, anomaly: &'a Violation },
 }
 
@@ -24,8 +24,9 @@ impl<'a> AllowedAnomaly<'a> {
         if page.verdict == VerdictKind::Violation {
             return None;
         }
-        if let Some(finding) = page.finding.filter(|_| !page.claims_linearizability()) {
-            return Some(Self::NotLinearizable(finding));
+        if let Some(counterexample) = page.counterexample.filter(|_| !page.claims_linearizability())
+        {
+            return Some(Self::NotLinearizable(counterexample));
         }
         // Isolation levels are listed weakest first.
         page.guarantees.iter().filter(|row| !row.given).find_map(|row| {
@@ -49,18 +50,18 @@ impl<'a> AllowedAnomaly<'a> {
     /// Renders the section that shows the anomaly.
     pub(crate) fn render_section(&self, page: &Page<'_>) -> String {
         let example = match self {
-            Self::NotLinearizable(finding) => {
-                let shown = displayed_operations::from_linearizability_finding(finding);
+            Self::NotLinearizable(counterexample) => {
+                let shown = displayed_operations::from_counterexample(counterexample);
                 format!(
                     "<p>{}</p>{}<details><summary>The operations in a table</summary>\
                      <div class=\"scroll\">{}</div></details>{}",
                     escape_html(crate::document::wording::final_readers::named(
-                        finding,
-                        finding.explanation.sentence()
+                        counterexample,
+                        counterexample.explanation.sentence()
                     )),
-                    render_counterexample_figure(page, Some(finding), &shown),
+                    render_counterexample_figure(page, Some(counterexample), &shown),
                     tables::render_operation_table(&shown),
-                    step_table::render_step_table(finding),
+                    step_table::render_step_table(counterexample),
                 )
             }
             Self::Isolation { anomaly, .. } => {

@@ -3,9 +3,7 @@
 use rashomon_checker::internal::explain::Explanation;
 use rashomon_checker::internal::history::operation::OpId;
 use rashomon_checker::internal::model::cause::Role;
-use rashomon_checker::internal::verdict::counterexample::{
-    Counterexample as Finding, OperationLine,
-};
+use rashomon_checker::internal::verdict::counterexample::{Counterexample, OperationLine};
 use rashomon_checker::internal::verdict::guarantees::Row;
 
 /// An operation to display, with its role in the counterexample.
@@ -26,15 +24,15 @@ const MAX_OPERATIONS: usize = 60;
 
 /// Returns the operations of a linearizability counterexample, in invocation order. If there are
 /// too many, drops the earliest ones that are not needed to prove the anomaly.
-pub(crate) fn from_linearizability_finding(finding: &Finding) -> Vec<DisplayedOperation<'_>> {
-    let explanation = &finding.explanation;
-    let mut shown: Vec<DisplayedOperation<'_>> = finding
+pub(crate) fn from_counterexample(counterexample: &Counterexample) -> Vec<DisplayedOperation<'_>> {
+    let explanation = &counterexample.explanation;
+    let mut shown: Vec<DisplayedOperation<'_>> = counterexample
         .shown()
         .into_iter()
         .map(|line| DisplayedOperation {
             line,
             role: role_in_proof(explanation, line.id),
-            culprit: finding.is_stuck(line),
+            culprit: counterexample.is_stuck(line),
         })
         .collect();
     let mut excess = shown.len().saturating_sub(MAX_OPERATIONS);

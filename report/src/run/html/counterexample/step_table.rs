@@ -7,9 +7,7 @@ use std::fmt::Write;
 use rashomon_checker::internal::common::text::truncate_with_ellipsis;
 use rashomon_checker::internal::explain::longest_order::{Alternative, Step};
 use rashomon_checker::internal::history::operation::OpId;
-use rashomon_checker::internal::verdict::counterexample::{
-    Counterexample as Finding, OperationLine,
-};
+use rashomon_checker::internal::verdict::counterexample::{Counterexample, OperationLine};
 
 use crate::document::escape::escape_html;
 use crate::run::client_name::client_name;
@@ -19,13 +17,13 @@ const MAX_LABEL_CHARS: usize = 80;
 
 /// Renders the longest valid order of the counterexample's operations as a table. Returns an empty
 /// string if the checker recorded no order.
-pub(crate) fn render_step_table(finding: &Finding) -> String {
-    let order = &finding.explanation.order;
+pub(crate) fn render_step_table(counterexample: &Counterexample) -> String {
+    let order = &counterexample.explanation.order;
     if order.is_empty() {
         return String::new();
     }
-    let renderer = StepRenderer { finding };
-    let completed = finding.minimal.iter().filter(|line| renderer.is_completed(line));
+    let renderer = StepRenderer { counterexample };
+    let completed = counterexample.minimal.iter().filter(|line| renderer.is_completed(line));
     let all = completed.clone().count();
     let is_ordered = |line: &&OperationLine| order.iter().any(|it| it.operation == Some(line.id));
     let mut html = format!(
@@ -49,18 +47,19 @@ pub(crate) fn render_step_table(finding: &Finding) -> String {
 }
 
 struct StepRenderer<'a> {
-    finding: &'a Finding,
+    counterexample: &'a Counterexample,
 }
 
 impl StepRenderer<'_> {
     /// Returns `true` if `line` completed no later than the operation that cannot be linearized.
     fn is_completed(&self, line: &OperationLine) -> bool {
-        let stuck = self.finding.minimal.iter().find(|line| self.finding.is_stuck(line));
+        let stuck =
+            self.counterexample.minimal.iter().find(|line| self.counterexample.is_stuck(line));
         line.ret.is_some_and(|ret| stuck.is_none_or(|stuck| Some(ret) <= stuck.ret))
     }
 
     fn render_operation(&self, id: OpId) -> String {
-        let line = self.finding.minimal.iter().find(|line| line.id == id);
+        let line = self.counterexample.minimal.iter().find(|line| line.id == id);
         line.map_or(String::new(), |line| {
             let label = truncate_with_ellipsis(&line.label, MAX_LABEL_CHARS);
             format!(

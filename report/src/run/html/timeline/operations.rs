@@ -10,9 +10,7 @@ use rashomon_checker::History;
 use rashomon_checker::internal::explain::valid_order::{FindOrders, ObjectOrder};
 use rashomon_checker::internal::history::operation::{OpId, Operation, Outcome};
 use rashomon_checker::internal::model::built_in::Model;
-use rashomon_checker::internal::verdict::counterexample::{
-    Counterexample as Finding, OperationLine,
-};
+use rashomon_checker::internal::verdict::counterexample::{Counterexample, OperationLine};
 use rashomon_checker::internal::verdict::guarantees::{LINEARIZABLE, Row, Status};
 use rashomon_harness::internal::notes::note::Note;
 use rashomon_harness::internal::workload::commands::executions::Executions;
@@ -56,8 +54,9 @@ pub struct Operations {
 impl Operations {
     /// Collects the operations of `history`. If there are too many for one page, keeps those around
     /// the counterexample, or else the first ones.
-    pub fn of(history: &History, finding: Option<&Finding>) -> Self {
-        let culprit = finding.map_or(0, |finding| finding.explanation.operation.0 as usize);
+    pub fn of(history: &History, counterexample: Option<&Counterexample>) -> Self {
+        let culprit = counterexample
+            .map_or(0, |counterexample| counterexample.explanation.operation.0 as usize);
         let range = centred_window(history.len(), culprit, MAX_OPERATIONS);
         let line = |index: usize| OperationLine::of(history, OpId(index as u32));
         let lines = range.clone().map(line).collect();
@@ -67,7 +66,7 @@ impl Operations {
 
     /// Like [`Self::of`], for a run. Includes a valid order if the run was checked for linearizability.
     pub(crate) fn of_run(history: &History, results: &Results) -> Self {
-        let finding = results.finding.as_ref();
+        let counterexample = results.counterexample.as_ref();
         let is_decided = |row: &Row| {
             row.guarantee == LINEARIZABLE && row.given && row.verdict != Status::Unknown
         };
@@ -76,8 +75,8 @@ impl Operations {
             .parse::<Model>()
             .ok()
             .filter(|_| results.guarantees.iter().any(is_decided));
-        Self::of(history, finding)
-            .with_orders(history, finding, &|wanted| wanted.with_model(model.as_ref()?))
+        Self::of(history, counterexample)
+            .with_orders(history, counterexample, &|wanted| wanted.with_model(model.as_ref()?))
     }
 
     /// Adds the valid orders that `find` returns. If they are too large, they cover only the operations
@@ -86,10 +85,10 @@ impl Operations {
     pub fn with_orders(
         self,
         history: &History,
-        finding: Option<&Finding>,
+        counterexample: Option<&Counterexample>,
         find: &dyn Fn(FindOrders<'_>) -> Option<Vec<ObjectOrder>>,
     ) -> Self {
-        let focus = finding.map(|finding| finding.explanation.operation);
+        let focus = counterexample.map(|counterexample| counterexample.explanation.operation);
         let max_bytes = MAX_ORDER_BYTES.0 + MAX_ORDER_BYTES.1 * self.lines.len();
         let mut count = history.len().min(MAX_ORDERED_OPERATIONS);
         while count > 0 {

@@ -114,7 +114,8 @@ impl ScriptData {
         };
         let lanes = executions.iter().map(|execution| (execution.process(), execution.lane_name()));
         let first_failure = executions.iter().find(|execution| execution.is_culprit);
-        let culprit = page.finding.map(|finding| finding.explanation.operation.0);
+        let culprit =
+            page.counterexample.map(|counterexample| counterexample.explanation.operation.0);
         ScriptData {
             timed,
             file: page.run.map_or(page.name.clone(), Results::history_name),

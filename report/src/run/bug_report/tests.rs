@@ -389,7 +389,7 @@ fn long_lists_are_shortened_and_a_single_sighting_is_stated() {
     let text = markdown(&single, None);
     assert_has(&text, &["** A read was stale.\n", " characters)… ", "<- marked", "seen only once"]);
     let mut results = stale_read();
-    results.finding.as_mut().unwrap().explanation.legal =
+    results.counterexample.as_mut().unwrap().explanation.legal =
         (1..40).map(|it| it.to_string()).collect();
     assert_has(
         &format(&single, &results, &[]),

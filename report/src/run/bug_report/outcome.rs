@@ -28,27 +28,26 @@ const CONVERGENCE: &str = "convergence";
 /// Returns the time at which the example run observed the violation, if that is known.
 pub(super) fn write(
     page: &mut Page,
-    finding: &SuspectedBug,
+    bug: &SuspectedBug,
     example: Option<&Example<'_>>,
 ) -> Option<u64> {
     page.heading(2, "What went wrong");
     let violations = example.map_or(Vec::new(), violations);
     // Operations and times differ between runs, so the sentence must be that of the example run.
     let signature_of = |it: &Finding| example.map(|run| signature(&run.results, it));
-    let is_main = |it: &&Finding| {
-        signature_of(it).is_some_and(|it| it.guarantee == finding.signature.guarantee)
-    };
-    let cause = &finding.signature.cause;
+    let is_main =
+        |it: &&Finding| signature_of(it).is_some_and(|it| it.guarantee == bug.signature.guarantee);
+    let cause = &bug.signature.cause;
     let is_own_check =
         |violation: &&Finding| names_property(cause) && violation.name.as_ref() == Some(cause);
     let own_check = violations.iter().find(is_own_check);
     let main = own_check.or_else(|| violations.iter().find(is_main)).or(violations.first());
-    let signature = main.and_then(signature_of).unwrap_or_else(|| finding.signature.clone());
+    let signature = main.and_then(signature_of).unwrap_or_else(|| bug.signature.clone());
     page.paragraph(format!("**Expected:** {}", expectation(page, &signature)));
     if example.is_some_and(|it| it.results.plan.expected) {
         page.paragraph("The tester chose the guarantees to check; the server may not claim them.");
     }
-    let why = main.map_or(&finding.why, |it| &it.message);
+    let why = main.map_or(&bug.why, |it| &it.message);
     page.paragraph(format!("**Observed:** {}.", page.escape(first_sentences(why))));
     if let Some(text) = main.and_then(detection) {
         page.paragraph(text);
@@ -63,16 +62,16 @@ pub(super) fn write(
     }
     let details = main.map_or(&[][..], |it| &it.details);
     let is_in_details = |line: &String| details.iter().any(|it| it.contains(line.trim()));
-    if !finding.evidence.iter().all(is_in_details) {
+    if !bug.evidence.iter().all(is_in_details) {
         page.paragraph("These log lines identify the problem:");
-        page.block("text", &finding.evidence.join("\n"));
-        if let Some((logs, line)) = logs.as_ref().zip(finding.evidence.first()) {
+        page.block("text", &bug.evidence.join("\n"));
+        if let Some((logs, line)) = logs.as_ref().zip(bug.evidence.first()) {
             logs.write_context(page, line);
         }
     }
     write_details(page, details);
     write_details(page, main.and_then(|it| it.declaration.clone()).as_slice());
-    write_counterexample(page, finding, example);
+    write_counterexample(page, bug, example);
     if let Some(logs) = logs.filter(|_| is_kind_of_finding(guarantee) || guarantee == CONVERGENCE) {
         logs.write_warnings(page, why);
     }
@@ -90,9 +89,9 @@ pub(super) fn write(
     {
         page.paragraph(format!("A possible cause: {}.", page.escape(&evidence.message)));
     }
-    if finding.symptoms.len() > 1 {
+    if bug.symptoms.len() > 1 {
         let symptom = |(it, runs): &(Signature, usize)| format!("{it} in {}", many(*runs, "run"));
-        let symptoms: Vec<String> = finding.symptoms.iter().map(symptom).collect();
+        let symptoms: Vec<String> = bug.symptoms.iter().map(symptom).collect();
         let symptoms = page.escape(&symptoms.join("; "));
         page.paragraph(format!(
             "Runs with the same evidence had these symptoms: {symptoms}. These counts include \
@@ -169,11 +168,11 @@ fn write_details(page: &mut Page, details: &[String]) {
     }
 }
 
-fn write_counterexample(page: &mut Page, finding: &SuspectedBug, example: Option<&Example<'_>>) {
+fn write_counterexample(page: &mut Page, bug: &SuspectedBug, example: Option<&Example<'_>>) {
     let proof = match example.map(|it| &it.results) {
         Some(results) if results.first_violated().is_none() => return,
         Some(results) => proof::counterexample(results),
-        None => finding.proof.clone(),
+        None => bug.proof.clone(),
     };
     if proof.trim().is_empty() {
         return;

@@ -50,10 +50,10 @@ struct Example<'a> {
 }
 
 impl<'a> Example<'a> {
-    fn read(directory: &'a RunDir, finding: &SuspectedBug) -> Option<Self> {
+    fn read(directory: &'a RunDir, bug: &SuspectedBug) -> Option<Self> {
         let mut results = Results::read(directory).ok().flatten()?;
-        results.focus_on(&finding.signature.guarantee);
-        if let Some(legal) = results.finding.as_mut().map(|it| &mut it.explanation.legal)
+        results.focus_on(&bug.signature.guarantee);
+        if let Some(legal) = results.counterexample.as_mut().map(|it| &mut it.explanation.legal)
             && legal.len() > MAX_VALID_RESULTS
         {
             legal.truncate(MAX_VALID_RESULTS);
@@ -70,17 +70,17 @@ impl<'a> Example<'a> {
 }
 
 /// Returns the contents of `finding.md`. `run` is the directory of the finding's example run.
-pub fn markdown(finding: &SuspectedBug, run: Option<&RunDir>) -> String {
-    let example = run.and_then(|run| Example::read(run, finding));
+pub fn markdown(bug: &SuspectedBug, run: Option<&RunDir>) -> String {
+    let example = run.and_then(|run| Example::read(run, bug));
     let example = example.as_ref();
-    let mut page = Page::new(&finding.setup.store, example);
-    let mut title = finding.title.clone();
+    let mut page = Page::new(&bug.setup.store, example);
+    let mut title = bug.title.clone();
     title.get_mut(..1).into_iter().for_each(str::make_ascii_uppercase);
     page.heading(1, &title);
     page.paragraph(format!(
         "Severity: **{}**. Server: {}.",
-        finding.severity.as_str(),
-        environment::server_name(&page, finding, example)
+        bug.severity.as_str(),
+        environment::server_name(&page, bug, example)
     ));
     let has_names = example.is_some_and(|run| !run.results.node_names().is_empty());
     let numbering = if has_names { "" } else { "The nodes are called n1, n2 and so on. " };
@@ -95,53 +95,52 @@ pub fn markdown(finding: &SuspectedBug, run: Option<&RunDir>) -> String {
              and configuration, the actual times of the faults, and the requests.",
         );
     }
-    let observed_ns = outcome::write(&mut page, finding, example);
-    steps::write(&mut page, finding, example, observed_ns);
-    write_reproduction(&mut page, finding, example);
+    let observed_ns = outcome::write(&mut page, bug, example);
+    steps::write(&mut page, bug, example, observed_ns);
+    write_reproduction(&mut page, bug, example);
     example.into_iter().for_each(|example| requests::write(&mut page, example));
-    environment::write(&mut page, finding, example);
-    if !finding.known_issue.trim().is_empty() {
+    environment::write(&mut page, bug, example);
+    if !bug.known_issue.trim().is_empty() {
         page.heading(2, "Known-issue entry");
         page.paragraph(
             "To keep testing until this is fixed, add this entry to the file that Rashomon's \
              `--known` option names.",
         );
-        page.known_issue(&finding.known_issue);
+        page.known_issue(&bug.known_issue);
     }
     page.finish()
 }
 
-fn write_reproduction(page: &mut Page, finding: &SuspectedBug, example: Option<&Example<'_>>) {
+fn write_reproduction(page: &mut Page, bug: &SuspectedBug, example: Option<&Example<'_>>) {
     page.heading(2, "How to repeat it");
-    let rate = match finding.attempts {
+    let rate = match bug.attempts {
         0 => "The reproduction rate was not measured.".to_owned(),
         attempts => format!(
             "It recurred in **{} of {}** of these steps.",
-            finding.reproduced,
+            bug.reproduced,
             many(attempts as usize, "rerun")
         ),
     };
-    let is_single = finding.seen == 1
-        && finding.reproduced == 0
-        && finding.symptoms.iter().all(|(_, runs)| *runs <= 1);
+    let is_single =
+        bug.seen == 1 && bug.reproduced == 0 && bug.symptoms.iter().all(|(_, runs)| *runs <= 1);
     let seen = match is_single {
         true => "**It was seen only once.**".to_owned(),
         false => {
-            format!("The search saw it in {}, not counting reruns.", many(finding.seen, "run"))
+            format!("The search saw it in {}, not counting reruns.", many(bug.seen, "run"))
         }
     };
     page.paragraph(format!(
         "{seen} {rate} One run takes {}.",
-        approximate_time(finding.seconds_per_run)
+        approximate_time(bug.seconds_per_run)
     ));
     if example.is_some() {
         page.paragraph(
             "In a copy of the directory that contains this file, run this command. It exits with \
              status 1 if it finds a violation.",
         );
-        let advice = repeat_advice(finding, ".");
+        let advice = repeat_advice(bug, ".");
         page.verbatim("sh", advice.as_deref().unwrap_or("rashomon again ."));
-        if advice.is_some() && finding.reproduced == 0 {
+        if advice.is_some() && bug.reproduced == 0 {
             page.paragraph(
                 "No rerun showed the violation, so the number of repeats is only an estimate.",
             );
@@ -151,7 +150,7 @@ fn write_reproduction(page: &mut Page, finding: &SuspectedBug, example: Option<&
              rate above is that of this command.",
         );
     }
-    let command = page.with_placeholder_paths(&finding.command);
+    let command = page.with_placeholder_paths(&bug.command);
     page.fold_if_long("Command", &command, |page| page.verbatim("sh", &command));
     let Some(example) = example else { return };
     let version = page.escape(&example.results.plan.version);
@@ -187,21 +186,21 @@ fn write_reproduction(page: &mut Page, finding: &SuspectedBug, example: Option<&
 /// Returns a shell command that repeats the run in `directory` until the violation recurs, followed
 /// by a comment with the expected time. Returns `None` unless the finding was rerun, and recurred
 /// in fewer than half of the reruns.
-pub(crate) fn repeat_advice(finding: &SuspectedBug, directory: &str) -> Option<String> {
-    let (reproduced, attempts) = (f64::from(finding.reproduced), f64::from(finding.attempts));
+pub(crate) fn repeat_advice(bug: &SuspectedBug, directory: &str) -> Option<String> {
+    let (reproduced, attempts) = (f64::from(bug.reproduced), f64::from(bug.attempts));
     if 2.0 * reproduced >= attempts {
         return None;
     }
     // Without a recurrence, the original run is the only hit. The Jeffreys estimate counts it as
     // half, because the search kept that run for having failed.
-    let rate = if finding.reproduced == 0 { 0.5 / (attempts + 1.0) } else { reproduced / attempts };
+    let rate = if bug.reproduced == 0 { 0.5 / (attempts + 1.0) } else { reproduced / attempts };
     // A rate from few runs may be too high, so the limit assumes half of it.
     let limit = (MISS_PROBABILITY.ln() / (1.0 - rate / 2.0).ln() / 10.0).ceil() * 10.0;
     let (runs, or_more) = ((1.0 / rate).round(), if reproduced == 0.0 { " or more" } else { "" });
     Some(format!(
         "rashomon again {} --repeat {limit}  # expect {runs} runs{or_more}, {}",
         quote(directory),
-        approximate_time(runs * finding.seconds_per_run)
+        approximate_time(runs * bug.seconds_per_run)
     ))
 }
 

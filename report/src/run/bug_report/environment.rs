@@ -52,22 +52,22 @@ pub(super) fn describe_isolation(page: &Page, example: &Example<'_>) -> Option<S
 /// Returns the server's name and version, as Markdown.
 pub(super) fn server_name(
     page: &Page,
-    finding: &SuspectedBug,
+    bug: &SuspectedBug,
     example: Option<&Example<'_>>,
 ) -> String {
     let versions = example.map_or(&[][..], |it| &it.server.versions);
     if !versions.is_empty() {
         return page.escape(&versions.join(", "));
     }
-    let store = example.map_or(finding.setup.store.clone(), |it| it.results.plan.store_title());
+    let store = example.map_or(bug.setup.store.clone(), |it| it.results.plan.store_title());
     let has_checksums = example.is_some_and(|it| !it.binaries.is_empty());
     let remark = if has_checksums { "; see the checksums below" } else { "" };
     format!("{} (version not recorded{remark})", page.code(as_given(&store)))
 }
 
-pub(super) fn write(page: &mut Page, finding: &SuspectedBug, example: Option<&Example<'_>>) {
+pub(super) fn write(page: &mut Page, bug: &SuspectedBug, example: Option<&Example<'_>>) {
     page.heading(2, "Configuration");
-    let store = example.map_or(&finding.setup.store, |it| &it.results.plan.store);
+    let store = example.map_or(&bug.setup.store, |it| &it.results.plan.store);
     page.paragraph(format!("Rashomon's store and settings: {}.", page.code(as_given(store))));
     let Some(example) = example else { return };
     if let Some(bug) = &example.results.plan.bug {

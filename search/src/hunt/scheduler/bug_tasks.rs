@@ -13,7 +13,7 @@ use crate::hunt::state::{Entry, Hunt, Reproduction};
 /// symptom is already known may use only half of this fraction.
 const TOTAL_MINIMISING_FRACTION: f64 = 0.25;
 /// Maximum fraction of the hunt's total job time spent on minimising one violation.
-const PER_FINDING_MINIMISING_FRACTION: f64 = 0.2;
+const PER_BUG_MINIMISING_FRACTION: f64 = 0.2;
 /// Time limit for minimising one violation, as a multiple of the duration of the run that found the
 /// violation.
 const MAX_RUNS_PER_MINIMISATION: f64 = 14.0;
@@ -42,7 +42,7 @@ pub(super) enum Task {
 
 impl Hunter {
     /// Measures and minimises findings, as long as there is time for one.
-    pub(super) fn work_on_findings(&self, runner: &TrialRunner<'_>) {
+    pub(super) fn work_on_bugs(&self, runner: &TrialRunner<'_>) {
         while let Some((task, entry, allowance)) = self.claim_next_task() {
             let started = self.clock.now();
             if let Some(reproduction) = self.reproduce(runner, task, &entry, allowance) {
@@ -108,15 +108,15 @@ impl Hunter {
             if self.limits.until_violation {
                 // With `--until-violation`, spend all remaining time on the first violation. Ignore
                 // later ones, which are probably the same bug found by other jobs.
-                let is_done = has_minimised || pending.len() < hunt.findings();
+                let is_done = has_minimised || pending.len() < hunt.bug_count();
                 return if is_done { Duration::ZERO } else { self.time_left() };
             }
-            let (total_share, finding_share) = match is_new {
+            let (total_share, bug_share) = match is_new {
                 _ if entry.note.ended_after <= self.age => {
                     (RESUMED_MINIMISING_FRACTION, RESUMED_MINIMISING_FRACTION)
                 }
-                true => (TOTAL_MINIMISING_FRACTION, PER_FINDING_MINIMISING_FRACTION),
-                false => (TOTAL_MINIMISING_FRACTION / 2.0, PER_FINDING_MINIMISING_FRACTION),
+                true => (TOTAL_MINIMISING_FRACTION, PER_BUG_MINIMISING_FRACTION),
+                false => (TOTAL_MINIMISING_FRACTION / 2.0, PER_BUG_MINIMISING_FRACTION),
             };
             let left = working_time.mul_f64(total_share).saturating_sub(scheduler.minimising);
             let enough = Duration::from_secs_f64(
@@ -133,8 +133,8 @@ impl Hunter {
                 return Duration::ZERO;
             }
             let left =
-                if finding_share < RESUMED_MINIMISING_FRACTION { left.min(enough) } else { left };
-            left.min(working_time.mul_f64(finding_share)).min(self.time_left())
+                if bug_share < RESUMED_MINIMISING_FRACTION { left.min(enough) } else { left };
+            left.min(working_time.mul_f64(bug_share)).min(self.time_left())
         };
         pending.iter().find_map(|(entry, is_new)| {
             let allowance = allowance(entry, *is_new);

@@ -46,16 +46,16 @@ const EXPLANATIONS: [(&str, &str); 8] = [
 
 pub(super) fn write(
     page: &mut Page,
-    finding: &SuspectedBug,
+    bug: &SuspectedBug,
     example: Option<&Example<'_>>,
     observed_ns: Option<u64>,
 ) {
     page.heading(2, "Steps");
     let plan = example.map(|it| &it.results.plan);
-    let nodes = plan.map_or(finding.setup.nodes, |it| it.nodes);
+    let nodes = plan.map_or(bug.setup.nodes, |it| it.nodes);
     let mut steps = vec![
         format!("Start {}, as shown under Configuration.", many(nodes.into(), "new node")),
-        describe_clients(page, finding, example),
+        describe_clients(page, bug, example),
     ];
     let faults = example.map_or(&[][..], |it| &it.results.coverage.faults);
     let is_missed_point = |it: &FaultSpan| it.kind == CRASH_POINT && it.done == CRASH_POINT;
@@ -66,7 +66,7 @@ pub(super) fn write(
         page.paragraph(describe_last_faults(page, &injected, observed_ns));
     }
     steps.extend(describe_faults(page, &injected, observed_ns));
-    if example.is_none() && !finding.schedule.is_empty() {
+    if example.is_none() && !bug.schedule.is_empty() {
         steps.push("Inject the faults in the schedule below.".into());
     }
     let has_faults = steps.len() > 2;
@@ -87,7 +87,7 @@ pub(super) fn write(
         page.line(format!("{}. {step}", index + 1));
     }
     if example.is_none() && has_faults {
-        page.block("text", &finding.schedule.join("\n"));
+        page.block("text", &bug.schedule.join("\n"));
     }
     let kinds: BTreeSet<String> = faults.iter().map(|it| it.kind.clone()).collect();
     let used = EXPLANATIONS.iter().filter(|(kind, _)| kinds.contains(*kind));
@@ -95,8 +95,8 @@ pub(super) fn write(
     if !explanations.is_empty() {
         page.paragraph(explanations.join(" "));
     }
-    if finding.schedule.iter().any(|line| line == TRACK_FIRST_START) {
-        let need = match finding.is_minimised {
+    if bug.schedule.iter().any(|line| line == TRACK_FIRST_START) {
+        let need = match bug.is_minimised {
             true => "The violation did not recur without that.",
             false => "The violation may not depend on that.",
         };
@@ -105,13 +105,13 @@ pub(super) fn write(
              began, as during its first start. {need}"
         ));
     }
-    if has_faults && !finding.is_minimised {
+    if has_faults && !bug.is_minimised {
         page.paragraph("These steps were not fully minimised, so some may be unnecessary.");
     }
 }
 
-fn describe_clients(page: &Page, finding: &SuspectedBug, example: Option<&Example<'_>>) -> String {
-    let setup = &finding.setup;
+fn describe_clients(page: &Page, bug: &SuspectedBug, example: Option<&Example<'_>>) -> String {
+    let setup = &bug.setup;
     let plan = example.map(|it| &it.results.plan);
     let (clients, rate, roams) = plan
         .map_or((setup.concurrency, setup.rate.into(), setup.roam), |it| {
