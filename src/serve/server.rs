@@ -10,7 +10,7 @@ use std::convert::Infallible;
 use std::fs;
 use std::net::IpAddr;
 use std::path::{Component, Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
@@ -21,6 +21,7 @@ use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{Html, IntoResponse, Redirect, Response};
 use axum::routing::get;
 use futures_util::stream::{Stream, unfold};
+use parking_lot::{Mutex, MutexGuard};
 use percent_encoding::percent_decode_str;
 use rashomon_report::internal::summary::home_page::{render, render_files};
 use tokio::net::TcpListener;
@@ -55,7 +56,7 @@ struct ServerState {
 
 impl ServerState {
     fn index(&self) -> MutexGuard<'_, Index> {
-        self.index.lock().unwrap_or_else(PoisonError::into_inner)
+        self.index.lock()
     }
 }
 

@@ -6,9 +6,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use rashomon_harness::internal::run::late_writes::ObservedDelays;
 use rashomon_harness::internal::run::virtual_time::VirtualTime;
 use rashomon_search::campaign::log::{Log, LogError};
@@ -93,7 +93,7 @@ impl<'a> CampaignExecutor<'a> {
     }
 
     pub(super) fn into_repeated(self) -> BTreeMap<String, Repeated> {
-        self.repeated.into_inner().unwrap_or_else(PoisonError::into_inner)
+        self.repeated.into_inner()
     }
 
     /// Executes the runs of `shard`, skipping those that already have a verdict in `earlier`, the
@@ -122,7 +122,7 @@ impl<'a> CampaignExecutor<'a> {
         self.has_violation.store(earlier.iter().any(is_violation), Ordering::Relaxed);
         let slots = plan.slots(shard).filter(|slot| !done.contains_key(&key(slot)));
         let output = Mutex::new(Output { log, lines: Vec::new(), written: Ok(()) });
-        let lock_output = || output.lock().unwrap_or_else(PoisonError::into_inner);
+        let lock_output = || output.lock();
         let save = |mut line: Line, entry: Option<&Entry>| {
             let Output { log, lines, written } = &mut *lock_output();
             // A failed write may have left a partial line, so nothing more may be appended.
@@ -149,8 +149,7 @@ impl<'a> CampaignExecutor<'a> {
             }
         };
         pool::unordered(self.limits.jobs, slots, || self.should_stop(), run, keep);
-        let Output { lines, written, .. } =
-            output.into_inner().unwrap_or_else(PoisonError::into_inner);
+        let Output { lines, written, .. } = output.into_inner();
         ShardRuns { lines: earlier.into_iter().chain(lines).collect(), written }
     }
 
@@ -241,11 +240,11 @@ mod tests {
 
     impl Observer for Seeds {
         fn run_skipped(&self, record: &Record) {
-            self.skipped.lock().unwrap().push(record.seed);
+            self.skipped.lock().push(record.seed);
         }
 
         fn run_finished(&self, record: &Record) {
-            self.finished.lock().unwrap().push(record.seed);
+            self.finished.lock().push(record.seed);
         }
 
         fn live_run_checked(&self, _cell: &Cell, _results: &Results) {}
@@ -292,8 +291,8 @@ mod tests {
         let (directory, seeds) = (tempfile::tempdir().unwrap(), Seeds::default());
         let runs = resume(directory.path(), false, &seeds);
         runs.written.unwrap();
-        assert_eq!(*seeds.skipped.lock().unwrap(), [2]);
-        assert_eq!(*seeds.finished.lock().unwrap(), [1, 3]);
+        assert_eq!(*seeds.skipped.lock(), [2]);
+        assert_eq!(*seeds.finished.lock(), [1, 3]);
         let endings = Vec::from_iter(runs.lines.iter().map(|line| line.record.ending));
         assert_eq!(endings, [Ending::Valid, Ending::Infrastructure, Ending::Bug, Ending::Bug]);
         let logged = Loaded::lines(directory.path()).unwrap();
@@ -304,6 +303,6 @@ mod tests {
     fn no_run_starts_after_a_stop() {
         let (directory, seeds) = (tempfile::tempdir().unwrap(), Seeds::default());
         assert_eq!(resume(directory.path(), true, &seeds).lines.len(), 2);
-        assert!(seeds.finished.lock().unwrap().is_empty());
+        assert!(seeds.finished.lock().is_empty());
     }
 }

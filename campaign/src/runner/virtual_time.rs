@@ -4,8 +4,8 @@
 //! time running ahead of a thread or of the real clock.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, PoisonError};
 use std::{fmt, fs};
 
 use rashomon_checker::VerdictKind;
@@ -96,7 +96,7 @@ impl CampaignExecutor<'_> {
                 Ok(Err(error)) => Repeated::Failed(with_causes(&error)),
                 Err(_) => Repeated::Failed("a panic in Rashomon".into()),
             };
-            let mut all = self.repeated.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut all = self.repeated.lock();
             all.insert(directory.name(), repeated);
         }
         Ok(finished)

@@ -7,6 +7,8 @@
 //! `for_each` and `run_both` take trait objects so that rayon's code is compiled once, not for every
 //! closure type.
 
+use parking_lot::Mutex;
+
 #[cfg(feature = "parallel")]
 mod pool {
     use rayon::prelude::*;
@@ -75,8 +77,6 @@ mod pool {
     }
 }
 
-use std::sync::Mutex;
-
 #[cfg(feature = "stream")]
 pub(crate) use pool::on_one_core;
 pub(crate) use pool::{count, sort_by_key};
@@ -99,7 +99,7 @@ pub(crate) fn map<T: Sync, R: Send>(items: &[T], f: impl Fn(&T) -> R + Sync) -> 
     let results = empty_slots(items.len());
     pool::for_each(items.len(), &|index| {
         let result = f(&items[index]);
-        *results[index].lock().expect("each slot is locked only once") = Some(result);
+        *results[index].lock() = Some(result);
     });
     take_results(results)
 }
@@ -115,8 +115,7 @@ fn empty_slots<R>(count: usize) -> Vec<Mutex<Option<R>>> {
 fn take_results<R>(slots: Vec<Mutex<Option<R>>>) -> Vec<R> {
     let mut results = Vec::with_capacity(slots.len());
     for slot in slots {
-        results
-            .push(slot.into_inner().expect("no worker panicked").expect("every item was mapped"));
+        results.push(slot.into_inner().expect("every item was mapped"));
     }
     results
 }

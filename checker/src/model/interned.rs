@@ -4,9 +4,10 @@
 //! once instead of once per model.
 
 use std::fmt::Debug;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use indexmap::IndexSet;
+use parking_lot::{Mutex, MutexGuard};
 use rustc_hash::FxBuildHasher;
 
 use super::{Call, Specification};
@@ -79,7 +80,7 @@ impl<'a, S: Specification> InternedSpecification<'a, S> {
 
     fn states(&self) -> MutexGuard<'_, IndexSet<S::State, FxBuildHasher>> {
         // A panic in the model leaves the table intact.
-        self.states.lock().unwrap_or_else(PoisonError::into_inner)
+        self.states.lock()
     }
 
     /// Returns `calls` with their operation IDs replaced by the operations.

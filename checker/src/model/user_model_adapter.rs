@@ -9,10 +9,11 @@
 //! crate at the optimisation level chosen for it.
 
 use std::fmt::{Debug, Write};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use indexmap::IndexSet;
+use parking_lot::{Mutex, MutexGuard};
 use rustc_hash::{FxBuildHasher, FxHashMap};
 
 use super::Specification;
@@ -80,7 +81,7 @@ impl<'a> Machine<'a> {
 
     fn lock_states(&self) -> MutexGuard<'_, Box<dyn TypeErasedStateTable + 'a>> {
         // Ignore poisoning: the model's own panic already reports the problem.
-        self.states.lock().unwrap_or_else(PoisonError::into_inner)
+        self.states.lock()
     }
 }
 

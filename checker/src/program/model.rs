@@ -9,11 +9,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Write};
 use std::hash::{Hash, Hasher};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use indexmap::{IndexMap, IndexSet};
+use parking_lot::{Mutex, MutexGuard};
 use rustc_hash::{FxBuildHasher, FxHashMap, FxHashSet};
 use serde::de::{IgnoredAny, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
@@ -360,7 +361,7 @@ struct ModelStateHandle<'a> {
 }
 
 fn lock_cache(transitions: &Mutex<TransitionCache>) -> MutexGuard<'_, TransitionCache> {
-    transitions.lock().unwrap_or_else(PoisonError::into_inner)
+    transitions.lock()
 }
 
 impl SequentialModel for ModelStateHandle<'_> {

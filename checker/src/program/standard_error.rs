@@ -4,9 +4,10 @@
 use std::fs::File;
 use std::io::{self, ErrorKind, PipeReader, PipeWriter, Read, Write};
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::{fmt, thread};
 
+use parking_lot::{Mutex, MutexGuard};
 use rustix::event::{PollFd, PollFlags, poll};
 
 /// Size at which a log file stops growing, in bytes.
@@ -85,7 +86,7 @@ impl Drop for StandardError {
 
 impl Capture {
     fn lock_output(&self) -> MutexGuard<'_, Output> {
-        self.output.lock().unwrap_or_else(PoisonError::into_inner)
+        self.output.lock()
     }
 
     /// Saves the output that is in the pipe. Returns `false` if the pipe is closed.
@@ -130,7 +131,7 @@ impl Write for LimitedLog {
     /// Appends as much of `output` as the limit allows. A full log ends with a notice.
     fn write(&mut self, output: &[u8]) -> io::Result<usize> {
         static APPENDING: Mutex<()> = Mutex::new(());
-        let _guard = APPENDING.lock().unwrap_or_else(PoisonError::into_inner);
+        let _guard = APPENDING.lock();
         match MAX_LOG_BYTES.saturating_sub(self.0.metadata()?.len()) as usize {
             0 => {}
             room if output.len() < room => self.0.write_all(output)?,

@@ -7,7 +7,7 @@ use rustc_hash::FxHashSet;
 
 use super::replay::Tested;
 use super::typed::{Failure, TypedHistory};
-use super::{OperationLog, RecordedOperation, Recorder, lock};
+use super::{OperationLog, RecordedOperation, Recorder};
 use crate::model::sequential::SequentialModel;
 
 /// Summary of the keys that were already checked and discarded.
@@ -42,7 +42,7 @@ impl<Op: Clone, Ret: Clone> Recorder<Op, Ret> {
     {
         // Hold the lock during the check. Otherwise the test could end before a violation is
         // recorded or reported.
-        let mut log = lock(&self.log);
+        let mut log = self.log.lock();
         let history = TypedHistory::of(&log.take_finished_keys(M::key, is_finished));
         let finished = &mut log.finished;
         finished.assert_no_failure_or_key_reuse::<M>(&history);
@@ -211,7 +211,7 @@ mod tests {
             recorder.client(0).invoke((key, Some(1))).unknown();
             recorder.client(0).invoke((key, None)).ok(1);
             recorder.finish_keys(&Register(0), keys_below(key));
-            let log = lock(&recorder.log);
+            let log = recorder.log.lock();
             assert_eq!((log.operations.len(), log.processes.len()), (2, 2));
         }
         assert_eq!(recorder.assert_linearizable(&Register(0)).answered, 100);

@@ -18,8 +18,9 @@ use std::fmt::{self, Debug, Display, Write};
 use std::fs::File;
 use std::io::{self, BufWriter};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use rustc_hash::{FxHashMap, FxHashSet};
 use serde::Serialize;
 
@@ -82,7 +83,7 @@ impl<Op, Ret> Default for Recorder<Op, Ret> {
 
 impl<Op, Ret> Debug for Recorder<Op, Ret> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let operations = lock(&self.log).operations.len();
+        let operations = self.log.lock().operations.len();
         f.debug_struct("Recorder").field("operations", &operations).finish_non_exhaustive()
     }
 }
@@ -130,7 +131,7 @@ impl<Op, Ret> Recorder<Op, Ret> {
         Op: Clone,
         Ret: Clone,
     {
-        TypedHistory::of(&lock(&self.log).operations)
+        TypedHistory::of(&self.log.lock().operations)
     }
 
     /// Asserts that the history is linearizable from the initial state `start`, and returns
@@ -148,7 +149,7 @@ impl<Op, Ret> Recorder<Op, Ret> {
         Op: Clone,
         Ret: Clone,
     {
-        let mut log = lock(&self.log);
+        let mut log = self.log.lock();
         let history = TypedHistory::of(&log.operations);
         log.finished.assert_no_failure_or_key_reuse::<M>(&history);
         match log
@@ -216,7 +217,7 @@ impl<Op, Ret> Debug for Client<Op, Ret> {
 impl<Op, Ret> Client<Op, Ret> {
     /// Records the invocation of `op`. Call it before the request is sent.
     pub fn invoke(&self, op: Op) -> Invocation<Op, Ret> {
-        let call = lock(&self.log).invoke(self.id, op);
+        let call = self.log.lock().invoke(self.id, op);
         Invocation { log: Arc::clone(&self.log), client: self.id, call, is_completed: false }
     }
 }
@@ -260,21 +261,16 @@ impl<Op, Ret> Invocation<Op, Ret> {
 
     fn record_completion(mut self, end: RecordedOutcome<Ret>) {
         self.is_completed = true;
-        lock(&self.log).record_completion(self.client, self.call, end);
+        self.log.lock().record_completion(self.client, self.call, end);
     }
 }
 
 impl<Op, Ret> Drop for Invocation<Op, Ret> {
     fn drop(&mut self) {
         if !self.is_completed {
-            lock(&self.log).record_completion(self.client, self.call, RecordedOutcome::Unknown);
+            self.log.lock().record_completion(self.client, self.call, RecordedOutcome::Unknown);
         }
     }
-}
-
-/// Locks `log`, ignoring poisoning so that the history is still available after a panic.
-fn lock<T>(log: &Mutex<T>) -> MutexGuard<'_, T> {
-    log.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// The recorded outcome of an operation.

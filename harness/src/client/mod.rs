@@ -12,11 +12,12 @@ pub mod status;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use parking_lot::{Mutex, RwLock};
 use rashomon_checker::internal::common::sort;
 use rashomon_checker::internal::history::mismatch::ANOTHER_VALUE;
 use rashomon_nemesis::Node;
@@ -103,13 +104,12 @@ impl SharedMembership {
 
     /// Returns all nodes that were started and have not left the cluster.
     pub fn current(&self) -> Endpoints {
-        self.0.read().unwrap_or_else(PoisonError::into_inner).endpoints.clone()
+        self.0.read().endpoints.clone()
     }
 
     /// Returns the nodes that clients may contact.
     fn client_endpoints(&self) -> Endpoints {
-        let MemberList { endpoints, hidden } =
-            &*self.0.read().unwrap_or_else(PoisonError::into_inner);
+        let MemberList { endpoints, hidden } = &*self.0.read();
         if hidden.is_empty() {
             return endpoints.clone();
         }
@@ -135,7 +135,7 @@ impl SharedMembership {
     }
 
     fn update_list(&self, change: impl FnOnce(&mut MemberList)) {
-        change(&mut self.0.write().unwrap_or_else(PoisonError::into_inner));
+        change(&mut self.0.write());
     }
 }
 
@@ -462,7 +462,7 @@ impl ClusterHandle {
         let sent_at = Instant::now();
         let statuses = self.query_statuses(StatusQuery::Leader, unresponsive).await;
         let statuses = without_reasons(&statuses);
-        let mut claims = self.leader_claims.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut claims = self.leader_claims.lock();
         claims.observe(&statuses, sent_at.into_std())
     }
 

@@ -177,6 +177,8 @@ fn context() -> Arc<NodeContext> {
     NodeContext::current().expect("only a node's own tasks can use its `Setup`")
 }
 
+/// Locks `mutex`, even after a node has panicked. These locks are those of `std`, because `parking_lot`
+/// reads the clock, which is virtual on a node's thread and is itself kept under a lock.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

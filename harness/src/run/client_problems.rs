@@ -2,9 +2,9 @@
 //! and the verdict.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
+use parking_lot::{Mutex, MutexGuard};
 use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 
 use super::driver::FindingLog;
@@ -56,7 +56,7 @@ impl ClientProblems {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Adds the `problems` of a client, whose last completion is already in the history.

@@ -4,9 +4,10 @@
 //! other work. A separate task applies actions to the cluster one at a time.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use rashomon_checker::internal::verdict::finding::{
     Finding, FindingKind, Findings, WORKLOAD_STOPPED,
 };
@@ -99,12 +100,12 @@ impl FindingLog {
 
     pub(super) fn record_finding(&self, finding: Finding) {
         self.recorder.record(fault_log::finding(&finding));
-        self.findings.lock().unwrap_or_else(PoisonError::into_inner).add(finding);
+        self.findings.lock().add(finding);
     }
 
     /// Withdraws outcomes and findings. The history is corrected when it is finished.
     pub(super) fn retract(&self, retraction: Retraction) {
-        let mut findings = self.findings.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut findings = self.findings.lock();
         *findings =
             findings.iter().filter(|it| !retraction.findings.contains(it)).cloned().collect();
         self.recorder.retract_on_finish(retraction);
@@ -161,12 +162,12 @@ impl FindingLog {
 
     /// Returns whether the cluster has reported a certain violation, such as a crash.
     fn has_violation(&self) -> bool {
-        let findings = self.findings.lock().unwrap_or_else(PoisonError::into_inner);
+        let findings = self.findings.lock();
         findings.iter().any(Finding::is_certain_violation)
     }
 
     pub(super) fn findings(&self) -> Findings {
-        self.findings.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.findings.lock().clone()
     }
 }
 

@@ -1,7 +1,8 @@
 //! Asks the checker whether the final reads lack a write, and shortens the wait for it in a search.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
+
+use parking_lot::Mutex;
 
 use super::monitor::MAX_RECHECK_OPERATIONS;
 use crate::coordinator::recovery::late_writes::LateWriteOutcome;
@@ -28,13 +29,13 @@ struct Delays {
 impl ObservedDelays {
     /// Returns the longest wait of the next run, unless it must wait until its recovery deadline.
     pub(super) fn limit(&self) -> Option<Duration> {
-        let delays = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let delays = self.0.lock();
         delays.has_lost_writes.then(|| SHORT_WAIT + 2 * delays.longest)
     }
 
     /// Records the wait of a run, which `has_lost_writes` if a violation remained after it.
     pub(super) fn add(&self, outcome: LateWriteOutcome, has_lost_writes: bool) {
-        let mut delays = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut delays = self.0.lock();
         delays.longest = delays.longest.max(outcome.delay);
         delays.has_lost_writes |= has_lost_writes;
     }

@@ -8,9 +8,11 @@
 //! them, it may just be too slow. While they do so, it is *overloaded*, and a missed deadline proves
 //! nothing.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
+
+use parking_lot::{Mutex, MutexGuard};
 
 /// The length of an interval, unless the probe is late.
 const INTERVAL: Duration = Duration::from_millis(500);
@@ -75,7 +77,7 @@ impl Stalls {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     pub(super) fn set_node_pids(&self, pids: Vec<u32>) {

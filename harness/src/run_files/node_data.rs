@@ -9,6 +9,7 @@ use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
 use rashomon_nemesis::Node;
+use walkdir::WalkDir;
 
 use super::redaction::files::is_secret_file;
 use super::redaction::masked::Masked;
@@ -108,31 +109,30 @@ fn copy_within_budget(
     mut budget: u64,
     keeps_secrets: bool,
 ) -> io::Result<LeftOut> {
-    let (mut files, mut directories) = (Vec::new(), vec![PathBuf::new()]);
+    let mut files = Vec::new();
     let mut left_out = LeftOut::default();
-    while let Some(directory) = directories.pop() {
-        if origin(source, &directory) == Origin::Written {
-            fs::create_dir_all(target.join(&directory))?;
+    for entry in WalkDir::new(source) {
+        let entry = entry?;
+        let path = entry.path().strip_prefix(source).map_err(io::Error::other)?.to_owned();
+        if entry.depth() == 0 || entry.file_type().is_dir() {
+            if origin(source, &path) == Origin::Written {
+                fs::create_dir_all(target.join(&path))?;
+            }
+            continue;
         }
-        for entry in fs::read_dir(source.join(&directory))? {
-            let entry = entry?;
-            let (metadata, path) = (entry.metadata()?, directory.join(entry.file_name()));
-            if metadata.is_dir() {
-                directories.push(path);
-                continue;
-            }
-            let origin = if metadata.is_file() { origin(source, &path) } else { Origin::Supplied };
-            if origin == Origin::Supplied {
-                continue;
-            }
-            let is_secret = origin == Origin::WrittenSecret
-                || is_secret_file(&entry.path())
-                || is_private_key(&entry.path(), metadata.len());
-            if is_secret && !keeps_secrets {
-                left_out.secrets.insert(entry.file_name().to_string_lossy().into_owned());
-            } else {
-                files.push((metadata.len(), path));
-            }
+        let origin =
+            if entry.file_type().is_file() { origin(source, &path) } else { Origin::Supplied };
+        if origin == Origin::Supplied {
+            continue;
+        }
+        let size = entry.metadata()?.len();
+        let is_secret = origin == Origin::WrittenSecret
+            || is_secret_file(entry.path())
+            || is_private_key(entry.path(), size);
+        if is_secret && !keeps_secrets {
+            left_out.secrets.insert(entry.file_name().to_string_lossy().into_owned());
+        } else {
+            files.push((size, path));
         }
     }
     files.sort();

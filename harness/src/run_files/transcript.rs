@@ -7,9 +7,10 @@
 
 use std::collections::VecDeque;
 use std::io::{self, BufRead, BufReader, BufWriter, Write};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::{fmt, fs};
 
+use parking_lot::Mutex;
 use rashomon_checker::internal::common::text::prefix_within;
 use serde::{Deserialize, Serialize};
 
@@ -106,7 +107,7 @@ impl Sent {
 /// Records a statement or request of the current operation or admin action.
 pub fn note(request: impl fmt::Display) {
     let _ = SENT.try_with(|sent| {
-        let Exchange { requests, response } = &mut *lock(sent);
+        let Exchange { requests, response } = &mut *sent.lock();
         if requests.len() == MAX_REQUESTS {
             requests.pop_front();
         }
@@ -118,7 +119,7 @@ pub fn note(request: impl fmt::Display) {
 /// Records the response to the latest [request](note).
 pub fn note_response(response: impl fmt::Display) {
     let _ =
-        SENT.try_with(|sent| lock(sent).response = Some(truncated(&response, MAX_REQUEST_BYTES)));
+        SENT.try_with(|sent| sent.lock().response = Some(truncated(&response, MAX_REQUEST_BYTES)));
 }
 
 /// Records the name and version of the server, or of one of its components.
@@ -140,13 +141,13 @@ pub fn note_setup(request: impl fmt::Display) {
 pub async fn as_setup<T>(future: impl Future<Output = T>) -> T {
     let sent = Arc::<Mutex<Exchange>>::default();
     let output = SENT.scope(sent.clone(), future).await;
-    lock(&sent).requests.drain(..).for_each(note_setup);
+    sent.lock().requests.drain(..).for_each(note_setup);
     output
 }
 
 fn add_to_server(list: fn(&mut Server) -> &mut Vec<String>, text: &dyn fmt::Display) {
     let _ = TRANSCRIPT.try_with(|transcript| {
-        let (text, mut state) = (truncated(text, MAX_COMMAND_BYTES), lock(&transcript.0));
+        let (text, mut state) = (truncated(text, MAX_COMMAND_BYTES), transcript.0.lock());
         let list = list(&mut state.server);
         if list.len() < MAX_REQUESTS && !list.contains(&text) {
             list.push(text);
@@ -160,10 +161,6 @@ fn truncated(text: &dyn fmt::Display, limit: usize) -> String {
         return text;
     }
     format!("{}… ({} bytes)", prefix_within(&text, limit), text.len())
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// The record of one run.
@@ -201,11 +198,11 @@ impl Transcript {
     ) -> T {
         let sent = Arc::<Mutex<Exchange>>::default();
         let output = SENT.scope(sent.clone(), future).await;
-        let Exchange { requests, response } = std::mem::take(&mut *lock(&sent));
+        let Exchange { requests, response } = std::mem::take(&mut *sent.lock());
         if !requests.is_empty() {
             let what = truncated(&what, MAX_REQUEST_BYTES);
             let sent = Sent { purpose, what, requests: requests.into(), response };
-            let mut state = lock(&self.0);
+            let mut state = self.0.lock();
             state.bytes += sent.bytes();
             state.sent.push_back(sent);
             while state.bytes > MAX_BYTES {
@@ -217,14 +214,14 @@ impl Transcript {
 
     /// Keeps the requests so far, however many follow. Call this once, at the first violation.
     pub(crate) fn keep_requests(&self) {
-        let mut state = lock(&self.0);
+        let mut state = self.0.lock();
         state.kept = std::mem::take(&mut state.sent);
         state.bytes = 0;
     }
 
     /// Returns the response to the operation that was invoked at `time`.
     pub(crate) fn response_to(&self, time: u64) -> Option<String> {
-        let State { kept, sent, .. } = &*lock(&self.0);
+        let State { kept, sent, .. } = &*self.0.lock();
         kept.iter()
             .chain(sent)
             .find(|request| request.purpose == Purpose::Time(time))?
@@ -234,7 +231,7 @@ impl Transcript {
 
     /// Writes `server.json`, unless nothing is known about the server.
     pub(crate) fn save_server(&self, run: &RunDir) -> io::Result<()> {
-        let server = &lock(&self.0).server;
+        let server = &self.0.lock().server;
         if *server == Server::default() {
             return Ok(());
         }
@@ -243,7 +240,7 @@ impl Transcript {
 
     /// Writes `requests.jsonl`, unless no request was recorded.
     pub(crate) fn save_requests(&self, run: &RunDir) -> io::Result<()> {
-        let State { kept, sent, .. } = &*lock(&self.0);
+        let State { kept, sent, .. } = &*self.0.lock();
         if kept.is_empty() && sent.is_empty() {
             return Ok(());
         }
@@ -320,7 +317,7 @@ mod tests {
                 async { (0..=MAX_REQUESTS).for_each(|it| note(format_args!("{it} {long}"))) };
             transcript.record(Purpose::Time(time), "write", send).await;
         }
-        let State { sent, bytes, .. } = &*lock(&transcript.0);
+        let State { sent, bytes, .. } = &*transcript.0.lock();
         let last = sent.back().unwrap();
         assert!(*bytes <= MAX_BYTES && sent[0].purpose != Purpose::Time(0));
         assert_eq!(last.purpose, Purpose::Time(operations - 1));

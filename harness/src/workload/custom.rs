@@ -1,7 +1,6 @@
 //! Workloads that a system defines itself, for example in a `store.toml` file.
 
-use std::sync::{Mutex, PoisonError};
-
+use parking_lot::Mutex;
 use rand_chacha::ChaCha8Rng;
 use rashomon_checker::history::Value;
 use rashomon_checker::verdict::ModelProgram;
@@ -69,7 +68,7 @@ impl Custom {
     /// distinct definition.
     pub(super) fn intern(self) -> (&'static Custom, &'static Workload) {
         static INTERNED_WORKLOADS: Mutex<Vec<(&Custom, &Workload)>> = Mutex::new(Vec::new());
-        let mut known = INTERNED_WORKLOADS.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = INTERNED_WORKLOADS.lock();
         if let Some(entry) = known.iter().find(|(custom, _)| **custom == self) {
             return *entry;
         }

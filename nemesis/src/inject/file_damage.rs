@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
+use walkdir::WalkDir;
 
 #[cfg(target_os = "linux")]
 use crate::inject::hosts::confinement::container_files::{ContainerFiles, copy_overlay_mark};
@@ -128,15 +129,12 @@ fn select_data(_directory: &Path, files: Vec<PathBuf>) -> Vec<PathBuf> {
 /// Lists the files under `directory` recursively, sorted by path. Symbolic links are not followed.
 fn list_files(directory: &Path) -> io::Result<Vec<PathBuf>> {
     let mut files = Vec::new();
-    for entry in fs::read_dir(directory)? {
+    for entry in WalkDir::new(directory).min_depth(1).sort_by_file_name() {
         let entry = entry?;
-        if entry.file_type()?.is_file() {
-            files.push(entry.path());
-        } else if entry.file_type()?.is_dir() {
-            files.extend(list_files(&entry.path())?);
+        if entry.file_type().is_file() {
+            files.push(entry.into_path());
         }
     }
-    files.sort();
     Ok(files)
 }
 

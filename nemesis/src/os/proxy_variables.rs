@@ -8,7 +8,8 @@
 use std::collections::BTreeSet;
 use std::env;
 use std::process::Command;
-use std::sync::{Mutex, PoisonError};
+
+use parking_lot::Mutex;
 
 const PROXIES: [&str; 4] = ["http_proxy", "https_proxy", "all_proxy", "grpc_proxy"];
 const EXCEPTIONS: &str = "no_proxy";
@@ -19,7 +20,7 @@ static EXTERNAL_HOSTS: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 
 /// Declares the names and addresses of nodes that are already running.
 pub fn add_external_hosts(hosts: impl IntoIterator<Item = String>) {
-    let mut known = EXTERNAL_HOSTS.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut known = EXTERNAL_HOSTS.lock();
     known.extend(hosts.into_iter().chain(LOOPBACK.map(str::to_owned)));
 }
 
@@ -29,7 +30,7 @@ pub fn bypass(command: &mut Command) {
     if PROXIES.into_iter().flat_map(spellings).all(|name| env::var_os(name).is_none()) {
         return;
     }
-    let hosts = EXTERNAL_HOSTS.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    let hosts = EXTERNAL_HOSTS.lock().clone();
     let inherited = spellings(EXCEPTIONS).into_iter().filter_map(|name| env::var(name).ok());
     let exceptions: BTreeSet<String> = inherited.chain(hosts.iter().cloned()).collect();
     // Most programs accept `*` only by itself.

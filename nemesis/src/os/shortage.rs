@@ -6,10 +6,10 @@
 
 use std::error::Error;
 use std::net::Ipv4Addr;
-use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 use std::{fmt, io, iter, thread};
 
+use parking_lot::Mutex;
 use rustix::io::Errno;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::net::TcpSocket;
@@ -60,14 +60,13 @@ impl Shortage {
     /// Records the shortage [behind](Self::behind) `error`, if there is one.
     pub fn note(error: &(impl Error + 'static)) {
         if let Some(shortage) = Shortage::behind(error) {
-            *LATEST.lock().unwrap_or_else(PoisonError::into_inner) =
-                Some((Instant::now(), shortage));
+            *LATEST.lock() = Some((Instant::now(), shortage));
         }
     }
 
     /// Returns the latest shortage that was [noted](Self::note) since `start`.
     pub fn since(start: Instant) -> Option<Self> {
-        let latest = *LATEST.lock().unwrap_or_else(PoisonError::into_inner);
+        let latest = *LATEST.lock();
         latest.filter(|(time, _)| *time >= start).map(|(_, shortage)| shortage)
     }
 
@@ -123,7 +122,7 @@ impl Error for Shortage {}
 pub fn raise_open_file_limit(wanted: u64) -> u64 {
     // Serializes callers, so that none lowers the limit after reading a stale value.
     static RAISING: Mutex<()> = Mutex::new(());
-    let _raising = RAISING.lock().unwrap_or_else(PoisonError::into_inner);
+    let _raising = RAISING.lock();
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
     let current = current.unwrap_or(u64::MAX);
     let raised = wanted.min(maximum.unwrap_or(u64::MAX));

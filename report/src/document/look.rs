@@ -1,6 +1,10 @@
 //! The options of terminal output, and the colours and word wrapping that they control.
 
+use std::borrow::Cow;
+
 use rashomon_checker::internal::common::text::printable;
+use textwrap::WordSplitter;
+use textwrap::core::display_width;
 
 use super::styled::Styled;
 
@@ -76,7 +80,7 @@ impl Look {
 
     /// Returns `true` if `text` fits on one line after a label.
     pub(crate) fn fits_on_one_line(&self, text: &str) -> bool {
-        self.width.is_none_or(|width| text.chars().count() + LABEL_COLUMN_WIDTH <= width)
+        self.width.is_none_or(|width| display_width(text) + LABEL_COLUMN_WIDTH <= width)
     }
 
     /// Formats a labelled shell command or path. It is never wrapped, so that it can be pasted.
@@ -102,20 +106,9 @@ impl Look {
 
 /// Wraps `text` at spaces. A word longer than `width` gets a line of its own.
 pub(crate) fn wrap_at_spaces(text: &str, width: usize) -> Vec<String> {
-    let mut lines = vec![String::new()];
-    for word in text.split(' ') {
-        let line = lines.last_mut().expect("`lines` starts non-empty");
-        let joined_width = line.chars().count() + 1 + word.chars().count();
-        if line.is_empty() {
-            line.push_str(word);
-        } else if joined_width <= width {
-            line.push(' ');
-            line.push_str(word);
-        } else {
-            lines.push(word.to_owned());
-        }
-    }
-    lines
+    let options =
+        textwrap::Options::new(width).break_words(false).word_splitter(WordSplitter::NoHyphenation);
+    textwrap::wrap(text, options).into_iter().map(Cow::into_owned).collect()
 }
 
 #[cfg(test)]

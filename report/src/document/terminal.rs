@@ -4,6 +4,7 @@
 use std::iter;
 
 use rashomon_checker::internal::common::text::{one_line, printable};
+use textwrap::core::display_width;
 
 use super::look::{Look, wrap_at_spaces};
 use super::styled::Styled;
@@ -52,7 +53,7 @@ fn block_lines(block: &Block, look: &Look) -> Vec<String> {
 /// Returns `text` as one line, with its spacing, or as several if the terminal is too narrow.
 fn wrapped(text: &Text, look: &Look) -> Vec<String> {
     let line = inline(text);
-    let Some(width) = look.width.filter(|width| line.chars().count() > *width) else {
+    let Some(width) = look.width.filter(|width| display_width(&line) > *width) else {
         return vec![line];
     };
     let (indent, words) = line.split_at(line.len() - line.trim_start_matches(' ').len());
@@ -104,7 +105,7 @@ fn table_lines(table: &Table) -> Vec<String> {
         Width::Fixed(width) => width,
         Width::Fitted => {
             let cells = rows.iter().filter_map(|row| row.get(index));
-            cells.map(|cell| cell.chars().count()).max().unwrap_or(0)
+            cells.map(|cell| display_width(cell)).max().unwrap_or(0)
         }
     };
     let mut widths: Vec<usize> = columns.iter().enumerate().map(width_of).collect();
@@ -112,10 +113,9 @@ fn table_lines(table: &Table) -> Vec<String> {
     let align = |cells: &Vec<String>| {
         let mut line = String::new();
         for ((cell, column), &width) in cells.iter().zip(columns).zip(&widths) {
-            line += &match column.is_numeric {
-                true => format!("{cell:>width$}"),
-                false => format!("{cell:width$}"),
-            };
+            // A format's width counts characters, some of which fill two columns.
+            let padding = " ".repeat(width.saturating_sub(display_width(cell)));
+            line += &if column.is_numeric { padding + cell } else { format!("{cell}{padding}") };
             line += &" ".repeat(column.gap);
         }
         line.trim_end().to_owned()

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, HashSet};
 use std::fs;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use parking_lot::{Mutex, MutexGuard};
 use rashomon_harness::internal::logs::severity;
 use rashomon_harness::internal::logs::templates::{Hash, hash_of_template, message, template};
 use rashomon_harness::internal::run_files::logs;
@@ -49,7 +49,7 @@ pub struct Ordinary(Mutex<BTreeMap<String, HashSet<Hash>>>);
 
 impl Ordinary {
     pub(super) fn lock(&self) -> MutexGuard<'_, BTreeMap<String, HashSet<Hash>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -12,10 +12,11 @@ use std::fs;
 use std::panic::{self, AssertUnwindSafe};
 use std::process;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, Once, Weak};
+use std::sync::{Arc, Once, Weak};
 use std::thread;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use rashomon_stores::replica::NodeId;
 
 thread_local! {
@@ -59,7 +60,7 @@ impl ThreadState {
         WATCHDOG.call_once(|| drop(thread::spawn(run_watchdog)));
         install_panic_hook();
         let state = Arc::default();
-        let mut threads = THREADS.lock().expect("no thread panics with the lock held");
+        let mut threads = THREADS.lock();
         threads.retain(|state| state.strong_count() > 0);
         threads.push(Arc::downgrade(&state));
         state
@@ -71,7 +72,7 @@ fn run_watchdog() {
     let mut active_calls: Vec<(Weak<ThreadState>, u64, u32)> = Vec::new();
     loop {
         thread::sleep(Duration::from_millis(CHECK_INTERVAL_MS.load(Ordering::Relaxed)));
-        let threads = THREADS.lock().expect("no thread panics with the lock held").clone();
+        let threads = THREADS.lock().clone();
         let previous_calls = std::mem::take(&mut active_calls);
         for state in threads {
             let Some(live) = state.upgrade() else { continue };

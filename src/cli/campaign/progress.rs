@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use indicatif::ProgressBar;
+use parking_lot::Mutex;
 use rashomon_campaign::internal::runner::Observer;
 use rashomon_harness::internal::text::figures::{count, many};
 use rashomon_harness::results::Results;
@@ -64,7 +64,7 @@ impl Progress {
 impl Observer for Progress {
     /// Counts a run that finished before the campaign was resumed.
     fn run_skipped(&self, record: &Record) {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         state.count_run(record);
         self.bar.inc(1);
     }
@@ -72,7 +72,7 @@ impl Observer for Progress {
     /// Counts a finished run, and prints it if it is the first failure of its kind. The summary
     /// explains a violation, and counts the runs that tested nothing.
     fn run_finished(&self, record: &Record) {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         state.count_run(record);
         if record.ending != Ending::Valid && !record.untested {
             let (word, system) = (record.ending.as_str(), record.cell.system());

@@ -4,10 +4,11 @@
 use std::collections::BTreeSet;
 use std::error::Error;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
+use parking_lot::Mutex;
 use rashomon_harness::internal::directory::store_name::as_given;
 use rashomon_harness::internal::notes::note::{Note, NoteKind};
 use rashomon_harness::internal::run::live::Tally;
@@ -140,7 +141,7 @@ pub(crate) fn print_new_warnings(results: &Results, is_hunt: bool) {
     for warning in warnings.filter(|warning| !is_walk || !warning.kind.is_about_coverage()) {
         let owner = if is_hunt { without_settings } else { store };
         let key = (owner.to_owned(), warning.kind, warning.name.clone());
-        if PRINTED.lock().unwrap_or_else(PoisonError::into_inner).insert(key) {
+        if PRINTED.lock().insert(key) {
             print_stderr!("warning: {store}, seed {seed}: {}", warning.text);
         }
     }

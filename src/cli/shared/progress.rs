@@ -4,11 +4,12 @@
 use std::cell::Cell;
 use std::io::IsTerminal;
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressStyle};
+use parking_lot::Mutex;
 use rashomon_harness::internal::run::live::{Tally, Watcher};
 use rashomon_harness::internal::text::figures::many;
 use rashomon_harness::internal::workload::commands::Commands;
@@ -31,13 +32,13 @@ pub(crate) fn progress_bar(length: u64, template: &str) -> ProgressBar {
     }
     let style = ProgressStyle::with_template(template).expect("the template is well-formed");
     let bar = ProgressBar::new(length).with_style(style);
-    *LATEST_BAR.lock().unwrap_or_else(PoisonError::into_inner) = Some(bar.clone());
+    *LATEST_BAR.lock() = Some(bar.clone());
     bar
 }
 
 /// Calls `write` while no progress bar is on the screen.
 pub(crate) fn above_progress_bar(write: impl FnOnce()) {
-    let bar = LATEST_BAR.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    let bar = LATEST_BAR.lock().clone();
     match bar.filter(|bar| !bar.is_finished()) {
         Some(bar) => bar.suspend(write),
         None => write(),

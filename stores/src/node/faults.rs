@@ -23,9 +23,10 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::str::FromStr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -115,12 +116,12 @@ pub(super) struct AddedPeers(Arc<Mutex<BTreeMap<NodeId, SocketAddr>>>);
 impl AddedPeers {
     /// Returns the base URL of an added node, if known.
     pub(super) fn address(&self, node: NodeId) -> Option<String> {
-        let added_peers = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let added_peers = self.0.lock();
         added_peers.get(&node).map(|address| format!("http://{address}"))
     }
 
     fn insert(&self, node: NodeId, address: SocketAddr) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).insert(node, address);
+        self.0.lock().insert(node, address);
     }
 }
 
@@ -153,12 +154,12 @@ impl DiskFaults {
     /// Makes the next fsync fail, with `seed` selecting which unsynced writes are lost. `None`
     /// cancels a pending failure.
     pub(super) fn set_sync_failure(&self, seed: Option<u64>) {
-        *self.sync_failure.lock().unwrap_or_else(PoisonError::into_inner) = seed;
+        *self.sync_failure.lock() = seed;
     }
 
     /// Takes the seed of the pending fsync failure, if there is one.
     pub(super) fn take_sync_failure(&self) -> Option<u64> {
-        self.sync_failure.lock().unwrap_or_else(PoisonError::into_inner).take()
+        self.sync_failure.lock().take()
     }
 
     /// Registers the database file, so that a power loss can drop its unsynced writes.

@@ -2,8 +2,9 @@
 //! group, in the background.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use rashomon_harness::system::BoxFuture;
 use rashomon_nemesis::Node;
 use tokio::task::JoinHandle;
@@ -15,7 +16,7 @@ pub(crate) struct AfterRestartStatus(Arc<Mutex<String>>);
 
 impl AfterRestartStatus {
     pub(crate) fn set(&self, reason: String) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = reason;
+        *self.0.lock() = reason;
     }
 }
 
@@ -55,7 +56,7 @@ impl AfterRestartTasks {
     pub(crate) fn unfinished(&self) -> Option<String> {
         let (node, StepsTask(_, progress)) =
             self.0.iter().find(|(_, task)| !task.0.is_finished())?;
-        let reason = progress.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let reason = progress.0.lock();
         Some(format!("the `after_restart` steps of {node} have not succeeded: {reason}"))
     }
 }

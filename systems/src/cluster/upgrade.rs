@@ -7,9 +7,10 @@
 use std::collections::BTreeMap;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::{fs, io};
 
+use parking_lot::Mutex;
 use rashomon_nemesis::Node;
 use rashomon_nemesis::internal::inject::hosts::confinement::Confinement;
 use rashomon_nemesis::internal::inject::processes::process::Launch;
@@ -51,7 +52,7 @@ impl Upgrade {
         launch: &mut Launch,
         confinement: Option<&mut Confinement>,
     ) -> io::Result<()> {
-        let mut links = self.links.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut links = self.links.lock();
         let has_begun = links.values().any(|link| self.points_to_new_binary(link));
         let name = self.old.file_name().unwrap_or_default();
         let link = std::path::absolute(launch.log.with_file_name(name))?;
@@ -72,7 +73,7 @@ impl Upgrade {
     /// Points the symbolic link of `node` at the new binary, which the node runs after its next
     /// restart.
     pub(crate) fn switch_to_new_binary(&self, node: Node) -> Result<String, String> {
-        let links = self.links.lock().unwrap_or_else(PoisonError::into_inner);
+        let links = self.links.lock();
         let link = links.get(&node).ok_or_else(|| format!("{node} is not a member"))?;
         if self.points_to_new_binary(link) {
             return Err(format!("{node} was upgraded already"));

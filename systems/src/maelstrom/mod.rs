@@ -33,10 +33,11 @@ use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::ops::RangeInclusive;
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use rashomon_checker::internal::common::text::quote;
 use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 use rashomon_checker::verdict::Guarantees;
@@ -398,7 +399,7 @@ impl MaelstromCluster {
         if !self.incidents.is_empty() {
             return None;
         }
-        let keys = self.observations.lock().expect("the lock is not poisoned").keys();
+        let keys = self.observations.lock().keys();
         let reads = self.workload.reads.of(&keys);
         let names: Vec<String> = nodes.iter().map(|node| self.router.name(*node)).collect();
         let (started, all) = (Instant::now(), names.len() * reads.len());
@@ -421,11 +422,9 @@ impl MaelstromCluster {
     async fn missing_messages_at(&self, name: &str, read: &Operation) -> Option<String> {
         let mut session = Session::new(&self.router, self.protocol);
         match session.perform(name, read, self.timeout).await {
-            Ok(Ok(Outcome::Ok(value))) => self
-                .observations
-                .lock()
-                .expect("the lock is not poisoned")
-                .describe_missing_messages(read, &value),
+            Ok(Ok(Outcome::Ok(value))) => {
+                self.observations.lock().describe_missing_messages(read, &value)
+            }
             Ok(Ok(Outcome::Fail(why) | Outcome::Info(why)) | Err(why)) => {
                 Some(format!("failed to read its log: {why}"))
             }
@@ -436,10 +435,7 @@ impl MaelstromCluster {
     /// Returns message and latency statistics, as used in Maelstrom's challenges. Waives the
     /// lack of an effective fault if no link fault could have affected the nodes.
     fn collect_remarks(&self) -> Remarks {
-        let (messages, observations) = (
-            self.router.server_messages(),
-            self.observations.lock().expect("the lock is not poisoned"),
-        );
+        let (messages, observations) = (self.router.server_messages(), self.observations.lock());
         let per_operation = messages as f64 / observations.successes.operations().max(1) as f64;
         let mut figures = vec![format!(
             "{messages} messages between nodes, {per_operation:.2} for each operation"
@@ -552,7 +548,7 @@ impl Cluster for MaelstromCluster {
         if let Some(why) = self.incidents.protocol_violation() {
             return Some(Finding::new(FindingKind::Protocol, why));
         }
-        let observations = self.observations.lock().expect("the lock is not poisoned");
+        let observations = self.observations.lock();
         let successes = &observations.successes;
         // Report failed operations as a violation only if no crash or test failure explains them.
         // If the run was stopped early, an operation may not have been tried often enough to

@@ -10,6 +10,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
+use glob::Pattern;
 use rashomon_checker::internal::history::read::decode::to_text_lossy;
 use rashomon_harness::internal::run_files::inputs::original_directory;
 use rashomon_harness::system::SystemError;
@@ -133,17 +134,20 @@ impl Configuration {
     /// directory, or the files that match a `*` pattern.
     fn append_include(&mut self, target: &Path, depth: usize) -> io::Result<()> {
         let name = target.file_name().unwrap_or_default().to_string_lossy();
-        let (directory, prefix, suffixes) = match (name.split_once('*'), target.parent()) {
-            (Some((prefix, suffix)), Some(directory)) => (directory, prefix, vec![suffix]),
-            _ if target.is_dir() => (target, "", vec![".conf", ".cnf"]),
+        let (directory, patterns) = match target.parent() {
+            Some(directory) if name.contains('*') => (directory, vec![&*name]),
+            _ if target.is_dir() => (target, vec!["*.conf", "*.cnf"]),
             _ => return self.append_file(target, depth),
         };
+        let patterns: Result<Vec<Pattern>, _> = patterns.into_iter().map(Pattern::new).collect();
+        let patterns = patterns.map_err(io::Error::other)?;
         self.sources.push(directory.to_owned());
         let mut files = Vec::new();
         for entry in fs::read_dir(directory)? {
-            let name = entry?.file_name().to_string_lossy().into_owned();
-            if name.starts_with(prefix) && suffixes.iter().any(|suffix| name.ends_with(suffix)) {
-                files.push(directory.join(name));
+            let entry = entry?;
+            if patterns.iter().any(|pattern| pattern.matches(&entry.file_name().to_string_lossy()))
+            {
+                files.push(entry.path());
             }
         }
         files.sort();

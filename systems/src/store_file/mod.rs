@@ -20,10 +20,11 @@ mod nodes;
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use rashomon_checker::internal::verdict::finding::FindingKind;
 use rashomon_harness::internal::client::status::NotServing;
 use rashomon_harness::internal::client::{DatabaseApi, Endpoint, Endpoints};
@@ -377,8 +378,8 @@ impl System for StoreFileDefinition {
     }
 
     fn missing_operations(&self) -> Vec<MissingOperation> {
-        let found = self.found_missing.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        let required = self.unimplemented.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let found = self.found_missing.lock().clone();
+        let required = self.unimplemented.lock().clone();
         self.undeclared_operation().or(found).into_iter().chain(required).collect()
     }
 
@@ -501,10 +502,7 @@ impl System for StoreFileDefinition {
                     }
                     store.has_ambiguous_errors.store(absent.is_some(), Ordering::Relaxed);
                     let passed = result.is_ok().then_some(plan.workload);
-                    survey.update(
-                        &mut self.unimplemented.lock().unwrap_or_else(PoisonError::into_inner),
-                        passed,
-                    );
+                    survey.update(&mut self.unimplemented.lock(), passed);
                     let missing = result.map_err(explain)?;
                     let writes =
                         smoke_test::write_at_every_node(&*cluster, &mut *client, plan).await;
@@ -519,8 +517,7 @@ impl System for StoreFileDefinition {
                         let _ = Remarks::of_notes(notes).add_to(directory);
                     }
                     if plan.workload.functions.contains(&"cas") && !self.declares_cas() {
-                        *self.found_missing.lock().unwrap_or_else(PoisonError::into_inner) =
-                            missing;
+                        *self.found_missing.lock() = missing;
                     }
                 }
             }

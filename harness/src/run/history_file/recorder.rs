@@ -9,9 +9,10 @@
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use rashomon_checker::internal::history::event::Event;
 use rashomon_checker::internal::history::formats::jsonl;
 use rashomon_checker::internal::history::loading::rotated::Rotated;
@@ -139,18 +140,18 @@ impl Recorder {
 
     /// Makes [`Recorder::finish`] correct the history. No event may be recorded after that call.
     pub(crate) fn retract_on_finish(&self, retraction: Retraction) {
-        let mut state = self.state.lock().expect("the recorder's lock is not poisoned");
+        let mut state = self.state.lock();
         state.retraction = Some(retraction).filter(|it| !it.is_empty());
     }
 
     /// Makes [`Recorder::finish`] insert `events`, which are sorted by time.
     pub(crate) fn merge_on_finish(&self, events: Vec<Event>) {
-        self.state.lock().expect("the recorder's lock is not poisoned").merged = events;
+        self.state.lock().merged = events;
     }
 
     /// Returns the faults that have been recorded so far.
     pub(crate) fn faults(&self) -> Vec<crate::events::fault_log::FaultSpan> {
-        self.state.lock().expect("the recorder's lock is not poisoned").evidence.faults()
+        self.state.lock().evidence.faults()
     }
 
     /// Records one event and returns its time, in nanoseconds since the start of the run.
@@ -159,7 +160,7 @@ impl Recorder {
     /// response, so the operation takes effect between the two. A failed write, for example on a
     /// full disk, wakes [`Recorder::lost`] and is returned by [`Recorder::finish`].
     pub(crate) fn record(&self, entry: Entry) -> u64 {
-        let mut state = self.state.lock().expect("the recorder's lock is not poisoned");
+        let mut state = self.state.lock();
         let time =
             u64::try_from(self.began.elapsed().as_nanos()).expect("runs end within 584 years");
         let event = entry.event(state.next_index, time);
@@ -174,7 +175,7 @@ impl Recorder {
     /// Writes any buffered events, so that the file can be read. What fails to be written stays in
     /// the buffer, and is tried again with later events.
     pub(crate) fn flush(&self) {
-        let mut state = self.state.lock().expect("the recorder's lock is not poisoned");
+        let mut state = self.state.lock();
         if let (None, HistoryFile::Plain(file)) = (state.failure.clone(), &mut state.file) {
             let _ = file.flush();
         }
@@ -183,14 +184,14 @@ impl Recorder {
     /// Marks the workload as stopped. Operations that succeed later do not count towards a VALID
     /// verdict.
     pub(crate) fn mark_workload_stopped(&self) {
-        let mut state = self.state.lock().expect("the recorder's lock is not poisoned");
+        let mut state = self.state.lock();
         state.evidence.mark_workload_stopped();
     }
 
     /// Returns a finding for each of reads, writes and faults that the recorded events did not
     /// exercise.
     pub(crate) fn missing_evidence(&self, plan: &Plan) -> Vec<Finding> {
-        let state = self.state.lock().expect("the recorder's lock is not poisoned");
+        let state = self.state.lock();
         state.evidence.findings(plan)
     }
 
@@ -209,7 +210,7 @@ impl Recorder {
     /// # Errors
     /// Returns the first write error.
     pub(crate) fn finish(&self) -> Result<(), HistoryLost> {
-        let mut state = self.state.lock().expect("the recorder's lock is not poisoned");
+        let mut state = self.state.lock();
         if state.failure.is_none() {
             let finished = state.file.finish().and_then(|()| {
                 let path = &self.path;
@@ -342,7 +343,7 @@ mod tests {
     #[test]
     fn nothing_is_written_after_a_failure_even_if_the_disk_recovers() {
         let (_dir, recorder) = recorder();
-        let replace_file = |file| std::mem::replace(&mut recorder.state.lock().unwrap().file, file);
+        let replace_file = |file| std::mem::replace(&mut recorder.state.lock().file, file);
         let first = recorder.record(final_reads());
         let read_only = BufWriter::with_capacity(0, File::open(recorder.path()).unwrap());
         let writable = replace_file(HistoryFile::Plain(read_only));

@@ -5,8 +5,9 @@ use std::fs::{self, File};
 use std::io::{self, Read};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
-use std::sync::{LazyLock, Mutex, PoisonError};
+use std::sync::LazyLock;
 
+use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
 
 use crate::run_files::version;
@@ -40,7 +41,7 @@ pub(super) fn sha256(path: &Path) -> io::Result<String> {
         size: metadata.len(),
         changed: (metadata.ctime(), metadata.ctime_nsec()),
     };
-    let mut remembered = REMEMBERED.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut remembered = REMEMBERED.lock();
     if let Some(checksum) = remembered.get(&version) {
         return Ok(checksum.clone());
     }

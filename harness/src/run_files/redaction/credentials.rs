@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::env::VarError;
 use std::ops::Range;
 use std::path::Path;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use parking_lot::{Mutex, MutexGuard};
 use rashomon_checker::internal::common::sort;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
@@ -31,7 +31,7 @@ type Variables = BTreeMap<String, String>;
 static WITHHELD: Mutex<Variables> = Mutex::new(Variables::new());
 
 fn withheld() -> MutexGuard<'static, Variables> {
-    WITHHELD.lock().unwrap_or_else(PoisonError::into_inner)
+    WITHHELD.lock()
 }
 
 /// Returns the value of the environment variable `name`, or of the credential that it stands for.

@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::{PoisonError, RwLock};
+
+use parking_lot::RwLock;
 
 use super::secret::MIN_BYTES;
 
@@ -21,14 +22,14 @@ struct SecretFiles {
 
 /// Keeps the file or directory at `path`, and identical files, out of all runs.
 pub fn register_file(path: &Path) {
-    let mut files = FILES.write().unwrap_or_else(PoisonError::into_inner);
+    let mut files = FILES.write();
     files.paths.extend(path.canonicalize());
     files.contents.extend(comparable_contents(path));
 }
 
 /// Whether `path` is a registered file, is in a registered directory, or is a copy of such a file.
 pub(crate) fn is_secret_file(path: &Path) -> bool {
-    let files = FILES.read().unwrap_or_else(PoisonError::into_inner);
+    let files = FILES.read();
     let is_registered = |path: PathBuf| path.ancestors().any(|above| files.paths.contains(above));
     !files.paths.is_empty()
         && (path.canonicalize().is_ok_and(is_registered)

@@ -22,8 +22,9 @@ pub mod recognition;
 pub mod secret;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, LazyLock, PoisonError, RwLock};
+use std::sync::{Arc, LazyLock};
 
+use parking_lot::RwLock;
 use regex::bytes::{Captures, Regex};
 
 use patterns::{Label, Patterns};
@@ -35,7 +36,7 @@ static SECRETS: RwLock<Option<Arc<Patterns>>> = RwLock::new(None);
 static WORDS: RwLock<BTreeMap<Arc<str>, String>> = RwLock::new(BTreeMap::new());
 
 fn secrets() -> Option<Arc<Patterns>> {
-    SECRETS.read().unwrap_or_else(PoisonError::into_inner).clone()
+    SECRETS.read().clone()
 }
 
 /// Registers the `value` of the variable `name`, also line by line, and as it is written in JSON,
@@ -62,8 +63,8 @@ pub fn register_unless_public(secrets: &[Secret], public: &str) -> Result<(), St
         values.insert(&part.value, &label).map_err(|_| too_long(part))?;
     }
     let public_values: BTreeSet<&str> = values.labels_in(public.as_bytes());
-    let mut registered = SECRETS.write().unwrap_or_else(PoisonError::into_inner);
-    let mut words = WORDS.write().unwrap_or_else(PoisonError::into_inner);
+    let mut registered = SECRETS.write();
+    let mut words = WORDS.write();
     for part in parts.iter().filter(|part| !public_values.contains(part.value.as_str())) {
         let patterns = Arc::make_mut(registered.get_or_insert_with(Arc::default));
         let label = Arc::new(Label { text: part.placeholder.clone(), reach: part.reach });
@@ -133,7 +134,7 @@ pub fn redact_json(json: &str) -> String {
 pub fn reveal_words(log: Vec<u8>) -> Vec<u8> {
     static PLACEHOLDER: LazyLock<Regex> =
         LazyLock::new(|| Regex::new(r"(?-u)\{env:\w+\}").expect("the pattern is valid"));
-    let words = WORDS.read().unwrap_or_else(PoisonError::into_inner);
+    let words = WORDS.read();
     if words.is_empty() {
         return log;
     }

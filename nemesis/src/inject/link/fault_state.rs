@@ -5,10 +5,11 @@
 //! channel are notified of every change.
 
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use serde::Serialize;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -201,7 +202,7 @@ impl FaultWatcher {
     /// Reserves a bandwidth-limited link for `duration`, after all earlier reservations. Returns
     /// the time at which this reservation ends.
     pub(super) fn reserve_bandwidth(&self, duration: Duration) -> Instant {
-        let mut busy_until = self.shared.busy_until.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut busy_until = self.shared.busy_until.lock();
         let now = Instant::now();
         let end = busy_until.map_or(now, |until| until.max(now)) + duration;
         *busy_until = Some(end);

@@ -1,9 +1,10 @@
 //! A link that carries whole messages between two nodes in this process, instead of bytes.
 
 use std::ops::RangeInclusive;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use tokio::runtime::Handle;
@@ -43,7 +44,7 @@ struct Place {
 impl Queue {
     fn join(&self) -> Place {
         let (own, has_left) = oneshot::channel();
-        let previous = self.latest.lock().unwrap_or_else(PoisonError::into_inner).replace(has_left);
+        let previous = self.latest.lock().replace(has_left);
         Place { previous, _own: own }
     }
 }

@@ -9,8 +9,9 @@ use std::os::fd::OwnedFd;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
+use parking_lot::Mutex;
 use rustix::fs::{Mode, OFlags};
 use rustix::process::Signal;
 
@@ -60,10 +61,6 @@ impl GuestProcess {
     }
 }
 
-fn lock(process: &Mutex<GuestProcess>) -> MutexGuard<'_, GuestProcess> {
-    process.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Guest {
     /// Starts `command` beside the harness. Must be called within a tokio runtime.
     ///
@@ -107,7 +104,7 @@ impl Guest {
     /// Returns the exit status if the command has exited, and then kills the processes that it has
     /// left in its group.
     pub fn exited(&self) -> Option<ExitStatus> {
-        let mut process = lock(&self.process);
+        let mut process = self.process.lock();
         // The process is reaped last, so that no other one gets the group's id.
         if process.child.peek_exit().is_some() || process.child.id().is_none() {
             process.group.kill();
@@ -122,12 +119,12 @@ impl Guest {
     /// Whether a fault shut down the command's node, or its container exited, while the command was
     /// running.
     pub fn is_interrupted(&self) -> bool {
-        lock(&self.process).is_interrupted
+        self.process.lock().is_interrupted
     }
 
     /// Sends SIGKILL to the command's process group, without waiting.
     pub fn kill(&self) {
-        lock(&self.process).group.kill();
+        self.process.lock().group.kill();
     }
 }
 
@@ -143,14 +140,14 @@ pub(crate) struct Guests(Mutex<Vec<Weak<Mutex<GuestProcess>>>>);
 
 impl Guests {
     pub(crate) fn add(&self, guest: &Guest) {
-        let mut guests = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut guests = self.0.lock();
         guests.retain(|process| process.strong_count() > 0);
         guests.push(Arc::downgrade(&guest.process));
     }
 
     fn for_each(&self, action: impl Fn(&mut GuestProcess)) {
-        let guests = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        guests.iter().filter_map(Weak::upgrade).for_each(|process| action(&mut lock(&process)));
+        let guests = self.0.lock();
+        guests.iter().filter_map(Weak::upgrade).for_each(|process| action(&mut process.lock()));
     }
 
     /// Records that a fault is about to end the commands that are still running.

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::os::unix::fs::{FileExt, MetadataExt};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 use super::ptrace::{Registers, Tid};
 use super::symbols::{Function, SymbolTable};
@@ -45,7 +47,7 @@ impl ProcessImage {
         }
         let status = fs::metadata(&executable).ok()?;
         let load = || fs::read(&executable).ok().and_then(|bytes| SymbolTable::parse(&bytes));
-        let symbols = (SYMBOL_CACHE.lock().unwrap_or_else(PoisonError::into_inner))
+        let symbols = (SYMBOL_CACHE.lock())
             .entry((status.dev(), status.ino(), status.ctime()))
             .or_insert_with(|| load().unwrap_or_default().into())
             .clone();

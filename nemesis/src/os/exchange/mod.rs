@@ -10,10 +10,11 @@ use std::fs::{self, File, Permissions};
 use std::io::{self, Read};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use rustix::fs::{Mode, OFlags};
 use rustix::process::{Pid, Signal, kill_process};
 
@@ -131,13 +132,13 @@ impl Exchange {
     pub(crate) fn on_node_start(&self) -> io::Result<Vec<(&'static str, PathBuf)>> {
         let outbox = self.open_outbox()?;
         let variables = self.variables(&outbox);
-        self.0.node_outboxes.lock().unwrap_or_else(PoisonError::into_inner).push(outbox);
+        self.0.node_outboxes.lock().push(outbox);
         Ok(variables)
     }
 
     /// Returns the outboxes of the node's starts since the last call.
     pub fn take_node_outboxes(&self) -> Vec<Outbox> {
-        std::mem::take(&mut self.0.node_outboxes.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut self.0.node_outboxes.lock())
     }
 
     /// Returns the environment variables that lead a process to `outbox`.

@@ -30,8 +30,9 @@ use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 
 use healing_command::HealingCommand;
@@ -194,8 +195,7 @@ impl CleanupJournal {
 
 impl SharedJournal {
     fn lock(&self) -> MutexGuard<'_, JournalFile> {
-        // Poisoning is harmless: a panic under the lock cannot leave the state inconsistent.
-        self.file_state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.file_state.lock()
     }
 }
 

@@ -1,7 +1,7 @@
 //! Reruns a finding on fresh clusters, within a time limit, to minimise it and measure its rate.
 
 use std::cell::{Cell, RefCell};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use rashomon_harness::internal::judge::signature::Signature;
@@ -327,7 +327,8 @@ pub fn shrink(
     if plan.faults.has_default_timing() {
         trial.timeline.follow(&results.coverage);
     }
-    let (own, choices, hunt) = (trial.setup.clone(), Choices::default(), Mutex::<Hunt>::default());
+    let (own, choices, hunt) =
+        (trial.setup.clone(), Choices::default(), parking_lot::Mutex::<Hunt>::default());
     let clock = if system.properties().has_virtual_time { Clock::of_work() } else { Clock::real() };
     let runner = TrialRunner {
         executor,

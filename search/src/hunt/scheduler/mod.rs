@@ -12,11 +12,12 @@ mod tests;
 mod trial_runner;
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use parking_lot::{Mutex, MutexGuard};
 use rashomon_harness::internal::planning::capabilities::Capabilities;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::system::{System, Unsuitable};
@@ -165,11 +166,11 @@ impl Hunter {
 
     /// Returns the runs so far.
     pub fn state(&self) -> MutexGuard<'_, Hunt> {
-        self.hunt.lock().unwrap_or_else(PoisonError::into_inner)
+        self.hunt.lock()
     }
 
     fn scheduler(&self) -> MutexGuard<'_, SchedulerState> {
-        self.scheduler.lock().unwrap_or_else(PoisonError::into_inner)
+        self.scheduler.lock()
     }
 
     /// Returns `true` if no further job will ever start. A running job can bring more work, such as

@@ -1,8 +1,9 @@
 //! Makes a write that the confinement of a node has denied an error of the setup, not of the store.
 
 use std::path::{Path, PathBuf};
-use std::sync::{LazyLock, Mutex, PoisonError};
+use std::sync::LazyLock;
 
+use parking_lot::Mutex;
 use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 use rashomon_harness::internal::run_files::redaction::reveal_words;
 use rashomon_nemesis::Node;
@@ -109,13 +110,13 @@ impl DeniedWrites {
         let (path, working_directory) = (log.to_owned(), working_directory.to_owned());
         let cursor = LogCursor::default();
         let watched = WatchedLog { node, path, working_directory, cursor, has_denial: false };
-        self.0.get_mut().unwrap_or_else(PoisonError::into_inner).push(watched);
+        self.0.get_mut().push(watched);
     }
 
     /// Returns a finding that fails the run, if a node has logged a denied write since the last call.
     pub(super) fn check(&self) -> Option<Finding> {
         let mut first = None;
-        for log in self.0.lock().unwrap_or_else(PoisonError::into_inner).iter_mut() {
+        for log in self.0.lock().iter_mut() {
             for (_, text) in log.cursor.read_new(&log.path) {
                 let text = reveal_words(text);
                 let text = String::from_utf8_lossy(&text);
@@ -130,6 +131,6 @@ impl DeniedWrites {
 
     /// Returns whether any node was denied a write.
     pub(super) fn has_any(&self) -> bool {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).iter().any(|log| log.has_denial)
+        self.0.lock().iter().any(|log| log.has_denial)
     }
 }

@@ -7,9 +7,10 @@
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use parking_lot::{Mutex, MutexGuard};
 use rashomon_harness::internal::client::Endpoint;
 use rashomon_harness::internal::results::obstacle::Obstacle;
 use rashomon_harness::system::Unsettled;
@@ -99,13 +100,9 @@ struct State {
     results: BTreeMap<(Node, u32), Health>,
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl HealthChecks {
     fn state(&self) -> MutexGuard<'_, State> {
-        lock(&self.state)
+        self.state.lock()
     }
 
     pub(super) fn on_fault(&self) {
@@ -115,7 +112,7 @@ impl HealthChecks {
     /// Ends all checks and forgets their results, because a fault action is about to outdate them.
     pub(super) async fn interrupt(&self) {
         self.state().begin_faults();
-        let tasks = std::mem::take(&mut *lock(&self.tasks));
+        let tasks = std::mem::take(&mut *self.tasks.lock());
         for mut task in tasks.into_values() {
             task.shutdown().await;
         }
@@ -132,14 +129,14 @@ async fn check_until_ready(
     pid: u32,
 ) {
     let node = endpoint.node;
-    while lock(&state).needs_check(node) && !monitor.exited_nodes().contains(&node) {
+    while state.lock().needs_check(node) && !monitor.exited_nodes().contains(&node) {
         let Some(check) = database.health_check(node) else { break };
         let health = match check.run(pid).await {
             Ok(()) => Health::Passed,
             Err(error) => Health::Failing(describe_failure(&error)),
         };
         let has_failed = health != Health::Passed;
-        if lock(&state).record((node, pid), health) {
+        if state.lock().record((node, pid), health) {
             break;
         }
         if has_failed {
@@ -236,7 +233,7 @@ impl ManagedCluster {
                 let (database, monitor) = (self.database.clone(), self.faults.monitor.clone());
                 let (shared, mut task) = (self.health.state.clone(), JoinSet::new());
                 task.spawn(check_until_ready(shared, database, monitor, *endpoint, pid));
-                lock(&self.health.tasks).insert(endpoint.node, task);
+                self.health.tasks.lock().insert(endpoint.node, task);
             }
         }
     }

@@ -28,9 +28,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::ExitStatus;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Instant;
 
+use parking_lot::{Mutex, MutexGuard};
 use rashomon_checker::internal::verdict::finding::Finding;
 use rashomon_harness::internal::results::obstacle::Obstacle;
 use rashomon_harness::system::{Leader, Unsettled};
@@ -89,7 +90,7 @@ impl Monitor {
     }
 
     fn state(&self) -> MutexGuard<'_, MonitorState> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Starts watching a node. `address` is where it serves clients, if that is fixed.

@@ -1,7 +1,6 @@
 //! The commands' contact with an embedded database, which is their use of its files.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
+use parking_lot::{Mutex, MutexGuard};
 use rashomon_harness::internal::system::command_environment::ContactCounter;
 use rashomon_nemesis::internal::inject::hosts::confinement::data_use::DataUse;
 
@@ -14,7 +13,7 @@ impl EmbeddedContact {
     }
 
     pub(super) fn data_use(&self) -> MutexGuard<'_, DataUse> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -6,8 +6,9 @@ mod embedded_contact;
 mod power_loss;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
+use parking_lot::{Mutex, MutexGuard};
 use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 use rashomon_harness::internal::judge::violation::FIRST_START;
 use rashomon_harness::internal::notes::note::{Note, NoteKind};
@@ -109,7 +110,7 @@ impl NodeSupervisors {
     }
 
     fn power_losses(&self) -> MutexGuard<'_, PowerLossEvidence> {
-        self.power_losses.lock().unwrap_or_else(PoisonError::into_inner)
+        self.power_losses.lock()
     }
 
     /// Prepares to observe where `node` writes, if it is an embedded database or the test uses
@@ -195,7 +196,7 @@ impl NodeSupervisors {
             }
         }
         let findings = self.power_losses().after_action(hosts, action, fault, applied);
-        self.findings.get_mut().unwrap_or_else(PoisonError::into_inner).extend(findings);
+        self.findings.get_mut().extend(findings);
         Ok(())
     }
 
@@ -227,7 +228,7 @@ impl NodeSupervisors {
                 Err(error @ (SystemError::NotUp { .. } | SystemError::NotServing { .. })),
             ) => {
                 let finding = first_start_finding(node, &error).named(FIRST_START);
-                self.findings.get_mut().unwrap_or_else(PoisonError::into_inner).push(finding);
+                self.findings.get_mut().push(finding);
                 Ok(())
             }
             (_, served) => served,
@@ -236,7 +237,7 @@ impl NodeSupervisors {
 
     pub(crate) fn take_findings(&self, hosts: &Hosts) -> Vec<Finding> {
         self.power_losses().update(hosts);
-        std::mem::take(&mut self.findings.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut self.findings.lock())
     }
 
     /// Writes the warning and the note about the power losses, if any, to the run's directory.

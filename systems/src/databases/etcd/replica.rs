@@ -2,9 +2,9 @@
 //! hashes must match.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 use rashomon_harness::internal::client::status::{NotServing, StatusResult};
 use rashomon_harness::internal::client::{Endpoint, NodeStatus};
@@ -123,7 +123,7 @@ struct CheckerState {
 
 impl RevisionChecker {
     fn state(&self) -> MutexGuard<'_, CheckerState> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Returns the highest revision seen, and the node that returned it.

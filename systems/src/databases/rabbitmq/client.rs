@@ -8,7 +8,7 @@
 
 use std::future::Future;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use amqprs::callbacks::ChannelCallback;
@@ -22,6 +22,7 @@ use amqprs::connection::{Connection as Amqp, OpenConnectionArguments};
 use amqprs::error::Error;
 use amqprs::{Ack, BasicProperties, Cancel, CloseChannel, FieldTable, Nack, Return};
 use async_trait::async_trait;
+use parking_lot::Mutex;
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
@@ -176,7 +177,7 @@ impl RabbitConnection {
             }
             "drain" => {
                 drain(session, &self.endpoints, &self.drained).await?;
-                let mut drained = self.drained.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut drained = self.drained.lock();
                 Ok(Attempt::Done(Value::list(std::mem::take(&mut *drained))))
             }
             f => Ok(Attempt::Refused(format!("rabbitmq has no operation `{f}`"))),
@@ -192,7 +193,7 @@ async fn drain(
 ) -> Result<(), Error> {
     loop {
         while let Some(message) = session.dequeue(Dequeue::Get).await? {
-            drained.lock().unwrap_or_else(PoisonError::into_inner).push(message);
+            drained.lock().push(message);
         }
         if status::is_empty(endpoints).await {
             return Ok(());

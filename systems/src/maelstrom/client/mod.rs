@@ -5,9 +5,10 @@ pub(crate) mod acknowledged_writes;
 pub(crate) mod exchange;
 mod kafka;
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use rashomon_harness::operation::{Answer, Operation, Outcome};
 use rashomon_harness::system::{BoxFuture, Client};
 use rashomon_nemesis::Node;
@@ -116,7 +117,7 @@ impl NodeClient {
                 indeterminate(error)
             }),
             Err(reason) => {
-                let mut observations = self.observations.lock().expect("the lock is not poisoned");
+                let mut observations = self.observations.lock();
                 observations.successes.has_timeouts |= reason == NoResponse::TimedOut;
                 let why = self.incidents.describe_incident(&self.address);
                 let why = why.unwrap_or_else(|| format!("no response within {:?}", self.timeout));
@@ -139,7 +140,7 @@ impl Client for NodeClient {
         Box::pin(async {
             let invoked_at = Instant::now();
             let outcome = self.execute(operation).await;
-            let mut observations = self.observations.lock().expect("the lock is not poisoned");
+            let mut observations = self.observations.lock();
             let unavailable = self.outages.since(invoked_at, self.home);
             observations.successes.add(self.protocol, operation, &outcome, unavailable);
             observations.record(operation, &outcome, invoked_at);

@@ -6,11 +6,12 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
+use parking_lot::{Mutex, MutexGuard};
 use rashomon_checker::internal::common::text::prefix_within;
 use rashomon_harness::internal::run_files::messages::{BODY_BYTES, Event, Writer};
 use rashomon_harness::run::run_dir::RunDir;
@@ -67,7 +68,7 @@ pub(crate) enum EventFilter {
 
 impl EventQueue {
     fn batch(&self) -> MutexGuard<'_, EventBatch> {
-        self.batch.lock().unwrap_or_else(PoisonError::into_inner)
+        self.batch.lock()
     }
 
     pub(crate) fn push(&self, at: Instant, entry: &NetworkEvent) {

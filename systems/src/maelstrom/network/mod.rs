@@ -11,9 +11,10 @@ pub(crate) mod services;
 pub mod topology;
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use rashomon_nemesis::internal::inject::injector::InjectError;
@@ -303,7 +304,7 @@ impl Router {
 
     fn state(&self) -> MutexGuard<'_, NetworkState> {
         // The state stays consistent even if a lock holder panics.
-        self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.state.lock()
     }
 
     /// Reports all later messages to `queue`.

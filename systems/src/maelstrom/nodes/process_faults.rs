@@ -5,9 +5,10 @@
 //! when it resumes.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use rashomon_harness::system::SystemError;
 use rashomon_nemesis::internal::inject::injector::outcome::Outcome;
 use rashomon_nemesis::internal::language::fault::node_fault::KeptFaults;
@@ -51,7 +52,7 @@ pub(crate) enum Unavailable {
 
 impl Outages {
     fn lock(&self) -> MutexGuard<'_, BTreeMap<Node, Vec<Period>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Ends the current outage of `node`, if any, and begins `outage`.

@@ -6,9 +6,10 @@ use std::fs::{File, create_dir_all};
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use rashomon_checker::internal::program::standard_error::StandardError;
 use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 use rashomon_harness::internal::notes::note::Note;
@@ -73,7 +74,7 @@ struct IncidentLog {
 
 impl NodeIncidents {
     fn lock(&self) -> MutexGuard<'_, IncidentLog> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Records a protocol violation.

@@ -8,9 +8,9 @@ mod tests;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use rashomon_harness::internal::system::variation::Variation;
 use rashomon_harness::system::SystemError;
 
@@ -187,7 +187,7 @@ impl Table {
     /// Returns the release of `program`, which is looked up only once.
     pub(crate) fn release_of(&self, program: &Path) -> Option<Release> {
         static RELEASES: Mutex<BTreeMap<PathBuf, Release>> = Mutex::new(BTreeMap::new());
-        let mut releases = RELEASES.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut releases = RELEASES.lock();
         // A failure is not kept, because it may be a timeout on a busy machine.
         let release = releases.get(program).copied().or_else(|| (self.release)(program))?;
         releases.insert(program.to_owned(), release);

@@ -5,8 +5,9 @@
 //! written can. The built-in workloads write only integers, so nothing is recorded for them.
 
 use std::collections::{HashMap, HashSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::{Mutex, MutexGuard};
 use rashomon_checker::history::Value;
 use rashomon_checker::internal::history::parsing::exact_json;
 use rashomon_harness::operation::Operation;
@@ -44,7 +45,7 @@ enum Encoding {
 
 impl WrittenValues {
     fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Records the argument of `operation`, which is about to be sent.

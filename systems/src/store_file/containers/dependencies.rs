@@ -2,9 +2,10 @@
 //! and describes their health checks and dependencies to the cluster.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use parking_lot::{Mutex, MutexGuard};
 use rashomon_harness::internal::client::Endpoint;
 use rashomon_harness::internal::client::status::answer_within;
 use rashomon_harness::system::SystemError;
@@ -53,7 +54,7 @@ pub(crate) struct LaunchedNode {
 
 impl LaunchedNodes {
     pub(crate) fn lock(&self) -> MutexGuard<'_, BTreeMap<Node, LaunchedNode>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

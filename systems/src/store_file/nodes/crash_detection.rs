@@ -6,9 +6,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use parking_lot::{Mutex, MutexGuard};
 use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 use rashomon_harness::internal::client::{Endpoint, Endpoints};
 use rashomon_nemesis::{Action, Node};
@@ -66,7 +67,7 @@ impl CrashDetector {
     }
 
     fn state(&self) -> MutexGuard<'_, DetectorState> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Sets the nodes whose ports may be closed because of a fault.

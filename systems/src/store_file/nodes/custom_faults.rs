@@ -1,9 +1,10 @@
 //! Custom faults, which a store file defines as pairs of commands in `[custom_faults.NAME]`.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use rashomon_harness::internal::client::Target;
 use rashomon_nemesis::Node;
 use serde::Deserialize;
@@ -34,7 +35,7 @@ pub(crate) struct ActiveFaults(Arc<Mutex<BTreeMap<(String, Node), Target>>>);
 
 impl ActiveFaults {
     fn lock(&self) -> MutexGuard<'_, BTreeMap<(String, Node), Target>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

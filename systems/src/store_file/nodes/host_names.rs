@@ -5,7 +5,8 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::{Mutex, PoisonError};
+
+use parking_lot::Mutex;
 
 /// The names of each address, with the node's main name first. A run has a subnet to itself, and
 /// replaces the entries of the subnet's previous run.
@@ -14,12 +15,12 @@ static NAMES: Mutex<BTreeMap<IpAddr, Vec<String>>> = Mutex::new(BTreeMap::new())
 /// Records the `names` of the node at `address`, which may be none.
 #[cfg(target_os = "linux")]
 pub(crate) fn register(address: IpAddr, names: Vec<String>) {
-    NAMES.lock().unwrap_or_else(PoisonError::into_inner).insert(address, names);
+    NAMES.lock().insert(address, names);
 }
 
 /// Returns the names of the node at `address`.
 pub(crate) fn of(address: IpAddr) -> Vec<String> {
-    NAMES.lock().unwrap_or_else(PoisonError::into_inner).get(&address).cloned().unwrap_or_default()
+    NAMES.lock().get(&address).cloned().unwrap_or_default()
 }
 
 /// Returns the lines of `/etc/hosts` for `entries`.

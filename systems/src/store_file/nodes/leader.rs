@@ -2,9 +2,10 @@
 //! command, an SQL query or the client program.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use rashomon_checker::history::Value;
 use rashomon_harness::internal::client::status::{NotServing, StatusResult, answer_within};
 use rashomon_harness::internal::client::{Endpoint, Endpoints, NodeStatus};
@@ -93,7 +94,7 @@ struct NodeCache {
 
 impl LeaderCache {
     fn with_node<T>(&self, node: Node, update: impl FnOnce(&mut NodeCache) -> T) -> T {
-        update(self.0.lock().unwrap_or_else(PoisonError::into_inner).entry(node).or_default())
+        update(self.0.lock().entry(node).or_default())
     }
 }
 

@@ -1,6 +1,5 @@
 //! Reads the JUnit XML that one execution of a command writes.
 
-use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
@@ -10,6 +9,7 @@ use std::time::SystemTime;
 use rashomon_nemesis::internal::os::exchange::Outbox;
 use regex::Regex;
 use roxmltree::{Document, Node};
+use walkdir::WalkDir;
 
 use super::message::{error_of_test, known_error, pattern};
 use super::{TestFailure, TestReport, go_parents};
@@ -116,27 +116,23 @@ impl JunitFiles {
 
 /// Returns the reports below `root`, or none if it is not a directory.
 fn xml_files_below(root: &Path) -> io::Result<Vec<PathBuf>> {
-    let is_directory = fs::symlink_metadata(root).is_ok_and(|found| found.is_dir());
-    let mut directories = Vec::from_iter(is_directory.then(|| root.to_owned()));
-    let (mut files, mut entry_count) = (BTreeSet::new(), 0);
-    while let Some(directory) = directories.pop() {
-        for entry in fs::read_dir(directory)? {
-            let entry = entry?;
-            let path = entry.path();
-            entry_count += 1;
-            if entry_count > MAX_FILES {
-                return Err(io::Error::other("the directory has over 10,000 files"));
-            } else if entry.file_type()?.is_dir() {
-                directories.push(path);
-            } else if path.extension().is_some_and(|extension| extension == "xml")
-                // Maven's Failsafe writes this file, which is not JUnit XML, beside its reports.
-                && !path.ends_with("failsafe-summary.xml")
-            {
-                files.insert(path);
-            }
+    let mut files = Vec::new();
+    if !fs::symlink_metadata(root).is_ok_and(|found| found.is_dir()) {
+        return Ok(files);
+    }
+    for (index, entry) in WalkDir::new(root).min_depth(1).into_iter().enumerate() {
+        if index == MAX_FILES {
+            return Err(io::Error::other("the directory has over 10,000 files"));
+        }
+        let entry = entry?;
+        let is_xml = entry.path().extension().is_some_and(|extension| extension == "xml");
+        // Maven's Failsafe writes this file, which is not JUnit XML, beside its reports.
+        if is_xml && !entry.file_type().is_dir() && entry.file_name() != "failsafe-summary.xml" {
+            files.push(entry.into_path());
         }
     }
-    Ok(Vec::from_iter(files))
+    files.sort();
+    Ok(files)
 }
 
 fn read_file(path: &Path) -> Result<TestReport, String> {

@@ -6,7 +6,8 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Mutex, PoisonError};
+
+use parking_lot::Mutex;
 
 use crate::inject::hosts::network::Network;
 use crate::inject::hosts::nftables::rule::Field;
@@ -53,7 +54,7 @@ impl DataCounters {
     /// # Errors
     /// Fails if the kernel refuses the request.
     pub fn read(&self) -> io::Result<BTreeMap<(Node, Node), u64>> {
-        let mut socket = self.socket.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut socket = self.socket.lock();
         let mut links = socket.link_counts(&self.network, TABLE, &[DATA])?;
         links.retain(|&(from, to), _| from != CONTROL && to != CONTROL);
         Ok(links.into_iter().map(|(link, counts)| (link, counts.packets)).collect())

@@ -8,7 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hasher};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
+
+use parking_lot::Mutex;
 
 use super::PRIVATE_SUBDIRECTORY;
 use super::container_files::open_unnoticed;
@@ -38,7 +39,7 @@ pub struct MountedCopy {
 impl MountedCopy {
     /// Returns the copy at the relative `path` in the data directory `data`, if there is one.
     pub fn at(data: &Path, path: &Path) -> Option<Self> {
-        let record = COPIES.lock().unwrap_or_else(PoisonError::into_inner).get(path).cloned();
+        let record = COPIES.lock().get(path).cloned();
         let Record { original, digests } = record?;
         let is_unchanged = digest(&data.join(path)).is_ok_and(|now| digests.contains(&now));
         Some(MountedCopy { original, is_unchanged })
@@ -52,7 +53,7 @@ pub(super) fn record(original: &Path, copy: &Path) -> io::Result<()> {
         return Ok(());
     }
     let digest = digest(copy)?;
-    let mut copies = COPIES.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut copies = COPIES.lock();
     let new = || Record { original: original.to_owned(), digests: BTreeSet::new() };
     copies.entry(in_data).or_insert_with(new).digests.insert(digest);
     Ok(())

@@ -9,7 +9,8 @@ use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::{MetadataExt, symlink};
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
+
+use parking_lot::Mutex;
 
 use super::container::{below, copy_tree, create_mount_point, resolve_in_root, set_owner};
 use super::container_files::ContainerFiles;
@@ -34,13 +35,13 @@ impl KeptOverlays {
     /// Keeps the overlay that the calling thread sees at `mount_point`.
     pub(super) fn keep(&self, mount_point: &Path) -> io::Result<()> {
         let root = File::open(mount_point).map_err(error_context("open", mount_point))?;
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).push(root);
+        self.0.lock().push(root);
         Ok(())
     }
 
     /// Lets each overlay be unmounted once no process uses it.
     pub(in crate::inject::hosts) fn release(&self) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clear();
+        self.0.lock().clear();
     }
 }
 

@@ -3,7 +3,8 @@
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
 use std::net::IpAddr;
-use std::sync::{Mutex, PoisonError};
+
+use parking_lot::Mutex;
 
 const HOSTS_FILE: &str = "/etc/hosts";
 /// The sandbox's private copy of `/etc/hosts`.
@@ -16,7 +17,7 @@ const PRIVATE_HOSTS_FILE: &str = "/run/hosts";
 /// Fails outside a sandbox, or if the machine has no `/etc/hosts`.
 pub fn publish_names(names: impl IntoIterator<Item = (IpAddr, String)>) -> io::Result<()> {
     static IS_MOUNTED: Mutex<bool> = Mutex::new(false);
-    let mut is_mounted = IS_MOUNTED.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut is_mounted = IS_MOUNTED.lock();
     if !*is_mounted {
         // Outside a sandbox, root would mount over the machine's real `/etc/hosts`.
         if !super::is_inside_sandbox() {

@@ -16,6 +16,7 @@ use std::os::unix::fs::{DirEntryExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{Mode, OFlags};
+use walkdir::WalkDir;
 
 use super::Hosts;
 use super::confinement::Confinement;
@@ -241,20 +242,22 @@ pub(super) fn list_files_where(
     root: &Path,
     is_wanted: impl Fn(&Metadata) -> bool,
 ) -> impl Iterator<Item = (PathBuf, Metadata)> {
-    let (mut pending, container) = (vec![root.to_owned()], ContainerFiles::of(root));
+    let container = ContainerFiles::of(root);
+    let mut entries = WalkDir::new(root).follow_root_links(false).into_iter();
     std::iter::from_fn(move || {
         loop {
-            let path = pending.pop()?;
-            let Ok(metadata) = fs::symlink_metadata(&path) else { continue };
-            if metadata.is_dir() && !container.is_of_project_tool(&path) {
-                pending
-                    .extend(fs::read_dir(path).into_iter().flatten().flatten().map(|it| it.path()));
-            } else if metadata.is_file()
+            // A node may remove its files meanwhile.
+            let Ok(entry) = entries.next()? else { continue };
+            let path = entry.path();
+            if entry.file_type().is_dir() && container.is_of_project_tool(path) {
+                entries.skip_current_dir();
+            } else if let Ok(metadata) = fs::symlink_metadata(path)
+                && metadata.is_file()
                 && is_wanted(&metadata)
-                && may_hold_data(&path, metadata.len())
-                && container.role_of(&path).is_none_or(FileRole::is_state)
+                && may_hold_data(path, metadata.len())
+                && container.role_of(path).is_none_or(FileRole::is_state)
             {
-                return Some((path, metadata));
+                return Some((entry.into_path(), metadata));
             }
         }
     })

@@ -1,9 +1,10 @@
 //! Executes the runs and reruns of a hunt, and adds them to its log.
 
 use std::fs;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use rashomon_checker::internal::history::event::Process;
 use rashomon_checker::internal::history::read::read_file;
 use rashomon_harness::plan::Plan;
@@ -47,7 +48,7 @@ pub(super) struct TrialRunner<'a> {
 
 impl TrialRunner<'_> {
     pub(super) fn state(&self) -> MutexGuard<'_, Hunt> {
-        self.hunt.lock().unwrap_or_else(PoisonError::into_inner)
+        self.hunt.lock()
     }
 
     /// Executes `trial`, and returns its entry without logging it. Returns `None` if the run was

@@ -61,7 +61,7 @@ fn each_part_of_a_resumed_hunt_completes_a_run_before_late_runs_are_stopped() {
     let (space, hunt) =
         (Space::of(&[&*store], None, Vec::new()).unwrap(), Mutex::<Hunt>::default());
     for part in 0..3 {
-        let age = hunt.lock().unwrap().age();
+        let age = hunt.lock().age();
         let runner = TrialRunner {
             executor: &FakeExecutor(Ordinary::default()),
             cell: &plan("store", None, 0, Shard::WHOLE).parts[0].cell,

@@ -11,11 +11,12 @@ mod protocol;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use parking_lot::Mutex;
 use rashomon_checker::history::Value;
 use rashomon_checker::internal::history::parsing::exact_json;
 use rashomon_harness::embedded::Attempt;
@@ -96,7 +97,7 @@ pub(crate) struct WarmClientPool(Arc<Mutex<Vec<(Node, ClientProcesses)>>>);
 impl WarmClientPool {
     /// Takes from the pool the processes of one client that is assigned to the node `home`.
     pub(crate) fn take(&self, home: Node) -> Option<ClientProcesses> {
-        let mut waiting = self.0.lock().expect("the lock is not poisoned");
+        let mut waiting = self.0.lock();
         let index = waiting.iter().position(|(node, _)| *node == home)?;
         Some(waiting.swap_remove(index).1)
     }
@@ -111,7 +112,7 @@ impl WarmClientPool {
             });
         }
         while let Some(ready) = tasks.join_next().await {
-            self.0.lock().expect("the lock is not poisoned").extend(ready);
+            self.0.lock().extend(ready);
         }
     }
 }

@@ -9,10 +9,11 @@ use std::io;
 use std::path::Path;
 use std::pin::Pin;
 use std::process::Stdio;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 
+use parking_lot::{Mutex, MutexGuard};
 use rashomon_checker::internal::program::standard_error::StandardError;
 use rashomon_harness::internal::operation::error_code::ErrorCode;
 use rashomon_harness::internal::system::client_state::ProblemEffect;
@@ -99,7 +100,7 @@ pub(crate) struct StartTime(Arc<Mutex<Option<Duration>>>);
 
 impl StartTime {
     fn shortest(&self) -> MutexGuard<'_, Option<Duration>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     fn record(&self, time: Duration) {

@@ -4,8 +4,9 @@
 //! body tells that from a success: its fields, flags and words, but not its numbers or identifiers.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::{Mutex, MutexGuard};
 use serde_json::Value as Json;
 
 use super::super::response::Response;
@@ -29,7 +30,7 @@ struct Forms {
 
 impl Acknowledgements {
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Forms>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Notes that `response` has acknowledged an update of `key` with the request of `table`.

@@ -12,9 +12,10 @@ mod classify;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use rashomon_checker::history::Value;
 use rashomon_checker::internal::history::parsing::exact_json;
 use rashomon_harness::embedded::Attempt;
@@ -161,10 +162,7 @@ impl Http {
             let connector = certificates.connector(name.clone());
             HttpsClient::new(connector, CONNECT_TIMEOUT, self.handshake_timeout)
         };
-        let client = (self.https.lock().unwrap_or_else(PoisonError::into_inner))
-            .entry(name.clone())
-            .or_insert_with_key(create)
-            .clone();
+        let client = (self.https.lock()).entry(name.clone()).or_insert_with_key(create).clone();
         let response = client.send(request).await;
         // In TLS 1.3, a node rejects the client's certificate after the handshake, and the closed
         // connection may be noticed before the reason.

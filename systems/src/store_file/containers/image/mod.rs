@@ -13,10 +13,11 @@ mod unpack;
 use std::collections::BTreeMap;
 use std::io::{ErrorKind, Write};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use std::{fmt, fs};
 
+use parking_lot::Mutex;
 use rashomon_nemesis::internal::os::runner::{self, CommandError};
 use serde_json::Value as Json;
 use sha2::{Digest, Sha256};
@@ -70,7 +71,7 @@ pub(crate) fn unpack_cached(name: &str, directory: &Path) -> Result<Image, Strin
         return Err(with_context("unit tests use no registry, daemon or cached download".into()));
     }
     let version = reference.file_version().ok();
-    let mut loaded = LOADED.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut loaded = LOADED.lock();
     // A node that restarts keeps its image, even if the archive is rebuilt during the run.
     if let Some((known, image)) = loaded.get(&reference)
         && (in_sandbox || *known == version)

@@ -3,8 +3,9 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::{Mutex, MutexGuard};
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_nemesis::internal::os::journal::healing_command::HealingCommand;
 use rashomon_nemesis::internal::os::journal::{
@@ -92,7 +93,7 @@ impl OpenJournal {
     }
 
     fn entries(&self) -> MutexGuard<'_, BTreeMap<String, JournalEntry>> {
-        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
+        self.entries.lock()
     }
 }
 

@@ -4,9 +4,10 @@
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, LazyLock};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use parking_lot::Mutex;
 use rashomon_checker::history::Value;
 use rashomon_harness::embedded::Attempt;
 use rashomon_harness::internal::client::Endpoint;
@@ -39,10 +40,6 @@ pub(crate) struct OwnKeys {
     refusal: Arc<Mutex<Option<String>>>,
 }
 
-fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
-    shared.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl OwnKeys {
     /// Returns the start of the prefixes of all runs of this process. Its random part separates
     /// processes that start in the same millisecond.
@@ -63,7 +60,7 @@ impl OwnKeys {
 
     /// Returns why an update of a workload program was not sent, if one was not.
     pub(crate) fn take_refusal(&self) -> Option<String> {
-        lock(&self.refusal).take()
+        self.refusal.lock().take()
     }
 
     /// Returns the deletion of the run's keys, if `store` has a way to delete. It sends its requests
@@ -73,7 +70,7 @@ impl OwnKeys {
         store: StoreFileCluster,
         mut client: impl FnMut() -> Option<Box<dyn Client>>,
     ) -> Option<BoxFuture<'static, String>> {
-        let keys = std::mem::take(&mut *lock(&self.updated));
+        let keys = std::mem::take(&mut *self.updated.lock());
         let (file, prefix, count) = (store.file.clone(), self.prefix.clone(), keys.len());
         let deleting: BoxFuture<'static, Result<(), String>> =
             if count == 0 || !file.sends_key("delete") {
@@ -195,9 +192,9 @@ impl KeyPrefixConnection {
             && !KEYLESS_FUNCTIONS.contains(&&*operation.f);
         if self.file.has_foreign_data() && !is_harmless && (keys.is_empty() || !sends_key) {
             let why = keyless_update_error(self.workload, &operation.f);
-            return Err(lock(&self.keys.refusal).insert(why).clone());
+            return Err(self.keys.refusal.lock().insert(why).clone());
         }
-        lock(&self.keys.updated).extend(keys);
+        self.keys.updated.lock().extend(keys);
         Ok(())
     }
 

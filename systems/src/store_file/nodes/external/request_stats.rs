@@ -7,9 +7,10 @@
 //! fault ends.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use parking_lot::{Mutex, MutexGuard};
 use rashomon_harness::embedded::Attempt;
 use rashomon_harness::internal::client::Endpoint;
 use rashomon_harness::internal::client::connection::Connection;
@@ -101,7 +102,7 @@ impl RequestCounts {
 
 impl RequestStats {
     fn state(&self) -> MutexGuard<'_, StatsState> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Returns a connection whose requests are counted.
