@@ -102,7 +102,7 @@ at 1s cut leader | rest
         untested: false,
         why: explanation.sentence().to_owned(),
         model: model.to_string(),
-        finding: Some(Counterexample::of(&history, &explanation)),
+        counterexample: Some(Counterexample::of(&history, &explanation)),
         unchecked_refusals: 0,
         cause: Some(Cause {
             behind: None,

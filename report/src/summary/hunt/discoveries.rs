@@ -61,7 +61,7 @@ pub(super) fn draw(bugs: &[SuspectedBug], seconds: f64) -> String {
         let (x, y) = (x_of(bug.found_after), y_of(before + 1));
         let _ = write!(
             marks,
-            r##"<a href="#bug-{number}"><circle cx="{x}" cy="{y}" r="4"/><title>{number}. {}, after {}</title></a>"##,
+            r##"<a href="#finding-{number}"><circle cx="{x}" cy="{y}" r="4"/><title>{number}. {}, after {}</title></a>"##,
             escape_html(&bug.title),
             elapsed(bug.found_after),
         );

@@ -24,7 +24,8 @@
 //! Linearizability is not local if ties connect different objects. So if the objects' orders cannot be
 //! merged, the search is repeated with all ties as those of one object.
 //!
-//! A shard lacks the other objects, so it has a warning instead. A history that is being followed keeps all ties only in its final check.
+//! A shard lacks the other objects, so it has a warning instead. A history that is being followed keeps
+//! all ties only in its final check.
 
 pub(crate) mod repair;
 pub(crate) mod rows;
