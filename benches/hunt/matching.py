@@ -116,7 +116,10 @@ class Conditions:
         trial, found = line["hunt"]["trial"], set()
         for index in line["hunt"]["outcome"].get("effective", []):
             step = trial["timeline"]["steps"][index]
-            if action := step.get("action"):
+            if isinstance(step, str):
+                found |= ingredients([step])
+            elif action := step.get("action"):
+                # Logs up to format 8 have an object for each step.
                 aim = step.get("aim") or {}
                 found |= _ingredients_of(action, bool(aim), aim.get("node", ""))
         setup = trial["setup"]

@@ -50,7 +50,7 @@ def result(findings=(), weaknesses=(), tested=("set",), budget=600, **coverage):
 def run(*steps, effective=None, store="x", workload="set", nodes=3, after=1, **more):
     """Returns a line of runs.jsonl."""
     setup = {"store": store, "workload": workload, "nodes": nodes, "roam": False}
-    timeline = {"steps": [it if isinstance(it, dict) else {"action": it} for it in steps]}
+    timeline = {"steps": [it if isinstance(it, dict) else f"then {it}" for it in steps]}
     outcome = {"effective": list(range(len(steps))) if effective is None else effective}
     trial = {"setup": setup, "pattern": "random walk", "timeline": timeline}
     return {"ending": "valid", "round": 0, "hunt": {"trial": trial, "outcome": outcome, "ended_after": after}} | more

@@ -176,7 +176,7 @@ pub(crate) fn is_relevant(system: &dyn System, area: Area) -> bool {
     }
 }
 
-/// Returns `true` if `finding` means that no node can start, rather than that one fault is
+/// Returns `true` if `report` means that no node can start, rather than that one fault is
 /// unavailable.
 pub(crate) fn prevents_runs(report: &ProbeReport) -> bool {
     let is_about_all_hosts = report.area == Area::Hosts && report.faults == "all";

@@ -39,6 +39,7 @@ pub(super) fn schedule_for(
     })
 }
 
+#[doc(hidden)]
 impl Plan {
     /// Returns the plan with the names and numbers that its schedule's nodes have in `system`.
     pub(super) fn with_nodes_of(&self, system: &dyn System) -> Result<Plan, Unsuitable> {

@@ -88,7 +88,7 @@ pub struct Properties {
     /// faults. A command that starts many runs prints them once.
     pub setup_notes: Vec<String>,
     /// Whether the user has not said how the store orders writes. The perfect clocks of its
-    /// guarantees are then only a default.
+    /// guarantees are then only a default. A request copies this into its plan.
     pub has_unstated_clocks: bool,
     /// The size of the largest cluster that claims to serve after the loss of any minority, or 0.
     pub survives_minority_of: u16,

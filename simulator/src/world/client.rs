@@ -11,6 +11,7 @@ use rashomon_builtin::values::history_value;
 use rashomon_checker::history::Value;
 use rashomon_harness::embedded::Attempt;
 use rashomon_harness::internal::coordinator::clients::Worker;
+use rashomon_harness::internal::operation::error_code::ErrorCode;
 use rashomon_harness::internal::retry::{Next, RetryState};
 use rashomon_harness::operation::Operation;
 use rashomon_nemesis::Node;
@@ -184,7 +185,7 @@ impl PendingOperation {
 fn classify_response(response: Response, spec: &Operation) -> Attempt {
     let elsewhere = |leader, why: &str| Attempt::Elsewhere { leader, why: why.to_owned() };
     match response {
-        Response::NoConnection => elsewhere(None, "no connection"),
+        Response::NoConnection => elsewhere(None, ErrorCode::NoConnection.as_str()),
         Response::ConnectionLost => Attempt::Unsure("connection lost".into()),
         Response::Reply(Ok(output)) => classify_output(output, spec),
         Response::Reply(Err(refusal)) => match refusal {

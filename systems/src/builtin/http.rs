@@ -9,6 +9,7 @@ use rashomon_builtin::request::request;
 use rashomon_builtin::transactions;
 use rashomon_checker::history::Value;
 use rashomon_harness::embedded::Attempt;
+use rashomon_harness::internal::operation::error_code::ErrorCode;
 use rashomon_harness::internal::retry::{Next, RETRY_DELAY, RetryState};
 use rashomon_harness::internal::run_files::transcript;
 use rashomon_harness::operation::{Answer, Operation};
@@ -203,7 +204,7 @@ impl HttpClient {
             }
             // Without a connection, the request cannot have reached the node.
             Err(error) if error.is_connect() => {
-                Attempt::Elsewhere { leader: None, why: "no connection".into() }
+                Attempt::Elsewhere { leader: None, why: ErrorCode::NoConnection.into() }
             }
             Err(error) if error.is_timeout() => Attempt::Unsure("timeout".into()),
             Err(error) => Attempt::Unsure(root_cause(&error)),

@@ -291,7 +291,7 @@ impl Row {
         Row { guarantee, given, verdict, tested, why, operations, anomaly, cycle, transactions }
     }
 
-    /// Creates a row from `finding`, including the operations that prove a violation.
+    /// Creates a row from `result`, including the operations that prove a violation.
     pub(crate) fn of(
         guarantee: &'static str,
         given: bool,

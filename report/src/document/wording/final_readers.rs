@@ -3,7 +3,7 @@
 use rashomon_checker::internal::verdict::counterexample::Counterexample;
 use rashomon_harness::internal::events::node_names::NodeNames;
 
-/// Rewrites `sentence` about `finding` so that it refers to final readers by their nodes.
+/// Rewrites `sentence` about `counterexample` so that it refers to final readers by their nodes.
 pub(crate) fn named(counterexample: &Counterexample, sentence: &str) -> String {
     let operations = counterexample.shown().into_iter().map(|it| (it.process, it.node.as_deref()));
     NodeNames::of_named_operations(operations).name_final_readers(sentence)

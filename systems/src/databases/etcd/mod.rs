@@ -604,7 +604,7 @@ fn transport_error(error: &reqwest::Error) -> Attempt {
     Shortage::note(error);
     // Without a connection, the request cannot have arrived.
     if error.is_connect() {
-        return Attempt::Elsewhere { leader: None, why: "no connection".into() };
+        return Attempt::Elsewhere { leader: None, why: ErrorCode::NoConnection.into() };
     }
     Attempt::Unsure(if error.is_timeout() { ErrorCode::Timeout.into() } else { error.to_string() })
 }

@@ -36,7 +36,11 @@ pub(crate) struct ServiceSelection {
 
 impl ServiceSelection {
     /// Marks the setup services and servers of `project`, and returns those for clients and for faults.
-    fn select(&self, project: &mut Project, port: Option<u16>) -> Result<[Vec<String>; 2], String> {
+    fn select(
+        &self,
+        project: &mut Project,
+        port: Option<u16>,
+    ) -> Result<[Vec<String>; 2], Mistake> {
         let lists = [("clients", &self.clients), ("faults", &self.faults), ("setup", &self.setup)];
         let listed =
             lists.iter().flat_map(|(key, names)| names.iter().flatten().map(move |it| (*key, it)));
@@ -44,10 +48,9 @@ impl ServiceSelection {
         known.dedup();
         for (key, name) in listed.chain(self.ports.keys().map(|it| ("ports", it))) {
             if !known.contains(name) {
-                return Err(format!(
-                    "`{key}` names the unknown service {name}; known: {}",
-                    known.join(", ")
-                ));
+                let predicate =
+                    format!("names the unknown service {name}; known: {}", known.join(", "));
+                return Err(Mistake::that(key, &predicate));
             }
         }
         let has =
@@ -58,9 +61,10 @@ impl ServiceSelection {
             let is_node = has(&self.clients, group) || has(&self.faults, group);
             let must_exit = has(&self.setup, group) || awaited.iter().any(|it| it.0 == *group);
             if is_node && must_exit {
-                return Err(format!(
-                    "`[services]` makes {group} a node, but it runs only once: remove it from `clients` and `faults`"
-                ));
+                let predicate = format!(
+                    "makes {group} a node, but it runs only once: remove it from `clients` and `faults`"
+                );
+                return Err(Mistake::that("[services]", &predicate));
             }
             *is_setup = must_exit || *is_setup && self.setup.is_none() && !is_node;
         }
@@ -70,7 +74,9 @@ impl ServiceSelection {
         }
         let selected = [clients, faults];
         match selected.iter().any(Vec::is_empty) {
-            true => Err("`[services]` needs a service in both `clients` and `faults`".into()),
+            true => {
+                Err(Mistake::that("[services]", "needs a service in both `clients` and `faults`"))
+            }
             false => Ok(selected),
         }
     }
@@ -110,10 +116,7 @@ impl File {
             templates.insert(service.name.clone(), found);
         }
         let known_port = (!self.command_setup.lacks_port).then_some(self.port.first());
-        let [clients, faults] = self
-            .services
-            .select(&mut project, known_port)
-            .map_err(|why| Mistake::about("[services]", why))?;
+        let [clients, faults] = self.services.select(&mut project, known_port)?;
         let servers =
             Vec::from_iter(project.services.iter().filter(|it| clients.contains(&it.group)));
         if self.command_setup.lacks_port
