@@ -160,13 +160,13 @@ impl<'h> FunctionUsage<'h> {
                 }
                 "set" => has("contains") || has("remove"),
                 "grow-only-set" => {
-                    let sets = results(&["read"]);
+                    let sets = results(READ_FUNCTIONS);
                     has("add")
                         && sets.intersects(ValueTypes::LIST)
                         && sets.is_subset_of(ValueTypes::LIST.or(ValueTypes::NIL))
                 }
                 "counter" => {
-                    let sums = results(&["read"]);
+                    let sums = results(READ_FUNCTIONS);
                     let is_named = has("increment") || has("decrement");
                     // An operation without an argument that returns an integer could also be an id
                     // generator.
@@ -214,6 +214,8 @@ pub(super) fn supported_functions(model: &str) -> &'static [&'static str] {
         "register" => &["read", "r", "get", "write", "w", "put"],
         "cas-register" => &["read", "r", "get", "write", "w", "put", "cas"],
         "kv" => &["get", "read", "r", "put", "write", "w", "append", "delete", "cas"],
+        "grow-only-set" => &["add", "read", "r", "get"],
+        "counter" => &["add", "increment", "decrement", "read", "r", "get"],
         _ => Model::operations(model),
     }
 }

@@ -75,6 +75,8 @@ fn each_flag_of_a_doubt_or_a_hint_gives_its_verdict() {
         ("read null 0; write 1 null; read null 1", Unknown, either),
         ("get null 0; put 1 null; get null 1", Unknown, either),
         ("cas [0,1] true; read null 1", Unknown, either),
+        ("cas [null,3] false; write 1 null; read null 1", Unknown, &[Violation]),
+        ("cas [null,3] false; read null 0; write 1 null; read null 1", Unknown, either),
         ("read null 0; write 1 null; write 2 null; read null 1", Violation, &[]),
         ("write 1 null; read null 0", Violation, &[]),
         ("read null 1; write 1 null", Violation, &[Valid]),
@@ -311,4 +313,40 @@ fn a_cycle_through_equal_times_is_found_in_a_long_history() {
     }
     text.extend((0..4_000).map(|index| record(3, "write", "z", "1", 100 + 20 * index)));
     assert_eq!(check(&Spec::new(), &text).verdict(), Violation);
+}
+
+#[test]
+fn a_stale_read_is_never_valid_once_its_result_has_begun() {
+    let events = |result: &str| {
+        let event = |kind: &str, f: &str, value: &str| {
+            format!(r#"{{"process":0,"type":"{kind}","f":"{f}","value":{value}"#)
+        };
+        let writes =
+            ["10", "2"].map(|value| ["invoke", "ok"].map(|kind| event(kind, "write", value)));
+        let read = [event("invoke", "read", "null"), event("ok", "read", result)];
+        [writes.concat(), read.into()].concat().join("}\n")
+    };
+    let whole = |result: &str| {
+        records("write 10 null; write 2 null")
+            + &format!(
+                r#"{{"process":7,"f":"read","key":"x","call":30,"return":35,"output":{result}"#
+            )
+    };
+    for result in ["1", "10", "nu", "null"] {
+        for text in [events(result), whole(result)] {
+            assert_eq!(check(&Spec::new(), &text).verdict(), Unknown, "{text}");
+        }
+    }
+}
+
+#[test]
+fn a_counter_and_a_set_can_be_read_with_every_name() {
+    for read in ["read", "get", "r"] {
+        for (result, expected) in
+            [("3", Valid), ("1", Violation), ("[1,2]", Valid), ("[2]", Violation)]
+        {
+            let text = records(&format!("add 1 null; add 2 null; {read} null {result}"));
+            assert_eq!(check(&Spec::new(), &text).verdict(), expected, "{text}");
+        }
+    }
 }

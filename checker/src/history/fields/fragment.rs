@@ -25,6 +25,8 @@ pub(crate) struct Fragment {
     pub(crate) key: Option<String>,
     /// The argument, or in a completion event the result. For a list, this is its first item.
     pub(crate) value: Option<String>,
+    /// Whether any part of that field's value is there, even `nil` or a number that may be cut off.
+    pub(crate) has_value: bool,
     pub(crate) has_output: bool,
     /// Whether the record is an invocation, or its operation did not succeed.
     pub(crate) is_unacknowledged: bool,
@@ -41,7 +43,8 @@ impl Fragment {
             .rsplit_once('"')
             .filter(|_| inside_string)
             .map_or(complete, |(start, _)| start);
-        Fragment::parse(line, Loss::CutOff, complete)
+        let Fragment { has_value, has_output, .. } = Fragment::parse(line, Loss::CutOff, text);
+        Fragment { has_value, has_output, ..Fragment::parse(line, Loss::CutOff, complete) }
     }
 
     /// Describes the skipped record `text`, if it looks like an operation and not like a log message.
@@ -71,6 +74,7 @@ impl Fragment {
             f: functions.find(|f| FunctionKind::of(f) != FunctionKind::Other),
             key: present(RecordField::Key),
             value: present(RecordField::Value),
+            has_value: values_of(RecordField::Value).next().is_some(),
             has_output: words.windows(2).any(|pair| is_named(pair[0], RESULT_SYNONYMS)),
             is_unacknowledged: values_of(RecordField::Type)
                 .any(|kind| is_named(kind, "invoke info fail")),

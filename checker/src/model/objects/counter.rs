@@ -81,7 +81,8 @@ pub(crate) fn decode_parts(history: &History) -> Result<Vec<Part<Counter>>, Mode
 /// Returns the ids of the operation types, such as `add`, that return the counter's value instead
 /// of echoing their argument.
 fn functions_returning_sums(history: &History) -> FxHashSet<usize> {
-    let is_addition_with_sum = |it: &Operation<'_>| it.f() != "read" && returns_sum(*it);
+    let is_addition_with_sum =
+        |it: &Operation<'_>| !matches!(it.f(), "read" | "r" | "get") && returns_sum(*it);
     history
         .operations()
         .filter(is_addition_with_sum)
@@ -118,8 +119,8 @@ fn decode_operation(
     match (operation.f(), operation.outcome()) {
         ("add" | "increment", _) => Ok(Some(add(argument()?))),
         ("decrement", _) => Ok(Some(add(-argument()?))),
-        ("read", Outcome::Info | Outcome::Fail) => Ok(None),
-        ("read", Outcome::Ok) => match operation.output() {
+        ("read" | "r" | "get", Outcome::Info | Outcome::Fail) => Ok(None),
+        ("read" | "r" | "get", Outcome::Ok) => match operation.output() {
             Value::Int(int) => Ok(Some(Read(int.into()))),
             Value::Nil => Ok(Some(Read(0))),
             _ => Err(malformed_result_error(operation, "an integer")),

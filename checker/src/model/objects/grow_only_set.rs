@@ -55,8 +55,8 @@ fn decode_operation(
 ) -> Result<Option<GrowOnlySetOperation>, ModelError> {
     match (operation.f(), operation.outcome()) {
         ("add", _) => Ok(Some(Add(operation.input_id()))),
-        ("read", Outcome::Info | Outcome::Fail) => Ok(None),
-        ("read", Outcome::Ok) => {
+        ("read" | "r" | "get", Outcome::Info | Outcome::Fail) => Ok(None),
+        ("read" | "r" | "get", Outcome::Ok) => {
             let elements = match operation.output_id() {
                 ValueId::NIL => Some(&[][..]),
                 output => history.values().items(output),

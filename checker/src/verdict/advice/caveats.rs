@@ -35,7 +35,7 @@ fn ignored_part(model: &str, f: &str) -> Ignored {
         }
         ("log", "subscribe") => Ignored::ArgumentAndResult,
         ("etcd", "defragment") => Ignored::Result,
-        ("log", "read" | "txn") | ("counter", "read") => Ignored::Argument,
+        ("log", "read" | "txn") | ("counter", "read" | "r" | "get") => Ignored::Argument,
         ("multi-register" | "fencing-token" | "monotonic", _) => Ignored::Argument,
         ("etcd" | "log" | "watch" | "set" | "counter" | "transactions", _) => Ignored::Nothing,
         (_, "read" | "r" | "get" | "dequeue" | "pop" | "poll" | "drain" | "generate" | "alive") => {

@@ -327,7 +327,8 @@ fn initial_state_hint(model: &str, history: &History, suspect: Operation<'_>) ->
         }
         "mutex" | "owner-lock" => ("acquire", invoked().all(|it| it.f() != "acquire")),
         "counter" => {
-            let additions = invoked().chain([suspect]).filter(|it| it.f() != "read");
+            let additions =
+                invoked().chain([suspect]).filter(|it| !matches!(it.f(), "read" | "r" | "get"));
             let amounts = additions.map(|it| it.input().as_int().unwrap_or(1).unsigned_abs());
             let reach = amounts.fold(0, u64::saturating_add);
             ("add", is_first() && result.as_int().is_some_and(|it| it.unsigned_abs() > reach))

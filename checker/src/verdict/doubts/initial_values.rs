@@ -56,7 +56,18 @@ pub(super) fn doubts(Checked { spec, report, history, is_violation }: Checked<'_
         _ => return Vec::new(),
     };
     let initial = possible_initial_values(history);
-    let Some(first) = initial.values().min_by_key(|it| it.line) else { return Vec::new() };
+    let refusals = early_refusals_of_absence(history);
+    let (question, naming) = match (initial.values().min_by_key(|it| it.line), refusals.first()) {
+        (Some(first), _) => (
+            format!("{} (line {}), which nobody wrote, is", first.value, first.line),
+            with_initial_values(model, history, &initial),
+        ),
+        (None, Some(refusal)) => (
+            format!("the refused `cas` on line {} found", refusal.call_place().effective_line()),
+            None,
+        ),
+        (None, None) => return Vec::new(),
+    };
     // A register that starts with a value behaves like one that starts without, but shows that value.
     let (mut other, mut changed) = (history.clone(), Vec::new());
     for operation in history.operations() {
@@ -66,7 +77,11 @@ pub(super) fn doubts(Checked { spec, report, history, is_violation }: Checked<'_
         other.set_values(operation.id(), &argument, &result);
         changed.push(operation.id());
     }
-    let naming = match with_initial_values(model, history, &initial) {
+    for refusal in refusals {
+        other.mark_indeterminate(refusal.id());
+        changed.push(refusal.id());
+    }
+    let naming = match naming {
         Some(named) => format!("use --model {}", quote(named.to_string())),
         None => "begin the history with a write of each initial value".to_owned(),
     };
@@ -75,10 +90,7 @@ pub(super) fn doubts(Checked { spec, report, history, is_violation }: Checked<'_
         None => format!("{model}(nil)"),
     };
     let subject = format!(
-        "whether {} (line {}), which nobody wrote, is an initial value; if so, {naming}, and \
-         otherwise --model {}",
-        first.value,
-        first.line,
+        "whether {question} an initial value; if so, {naming}, and otherwise --model {}",
         quote(confirming)
     );
     vec![Doubt { subject, other: OtherReading::Rewritten(other, changed) }]
@@ -123,6 +135,31 @@ fn accesses_by_register(history: &History) -> IndexMap<Register, Vec<Access<'_>>
         }
     }
     registers
+}
+
+/// Returns each `cas` that expected no value and found one before any write to its register completed,
+/// unless that register was ever seen without a value.
+fn early_refusals_of_absence(history: &History) -> Vec<Operation<'_>> {
+    let expects_absence = |operation: &Operation<'_>| {
+        let pair = history.values().items(operation.input_id());
+        operation.is_mismatch() && matches!(pair, Some([ValueId::NIL, _]))
+    };
+    let mut refusals: Vec<Operation<'_>> = history.operations().filter(expects_absence).collect();
+    if refusals.is_empty() {
+        return refusals;
+    }
+    let registers = accesses_by_register(history);
+    refusals.retain(|refusal| {
+        let rules_out_initial_value = |access: &Access<'_>| match access.kind {
+            AccessKind::Observation => access.value == ValueId::NIL,
+            AccessKind::Write | AccessKind::Append => {
+                access.operation.outcome() == Outcome::Ok && access.operation.ret() < refusal.call()
+            }
+        };
+        let accesses = registers.get(&Register { key: refusal.key_id(), name: None });
+        !accesses.is_some_and(|accesses| accesses.iter().any(rules_out_initial_value))
+    });
+    refusals
 }
 
 fn possible_initial_values(history: &History) -> FxHashMap<Register, Initial> {

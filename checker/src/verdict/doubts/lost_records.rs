@@ -60,7 +60,7 @@ fn may_hide_violation(history: &History, fragment: &Fragment) -> bool {
     let has_result =
         match history.unused.has_whole_operations && fragment.kind() != Some(FunctionKind::Read) {
             true => fragment.has_output,
-            false => fragment.has_output || fragment.value.is_some(),
+            false => fragment.has_output || fragment.has_value,
         };
     !fragment.is_unacknowledged
         && (fragment.loss == Loss::Skipped || has_result && !is_plain_update(fragment))
