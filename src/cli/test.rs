@@ -68,10 +68,11 @@ pub(super) fn run(arguments: &TestArguments) -> Exit {
 
 /// Simulates `plan` with the store's settings of a live run, and reports it like one.
 fn simulate(plan: &Plan, output: &LiveRunOptions) -> Exit {
-    let mut run = match run_plan(&Stores, plan, Tuning::Default) {
-        Ok(run) => run,
-        Err(error) => return fail(Exit::Bug, &error),
-    };
+    let mut run =
+        match sim::as_latest(Some(&output.out), || run_plan(&Stores, plan, Tuning::Default)) {
+            Ok(run) => run,
+            Err(error) => return fail(Exit::Bug, &error),
+        };
     run.judged.results.reproduce = plan.command() + " --sim";
     let saved = sim::save_run(&mut run, Some(&output.out), false);
     let (directory, verdict) = (RunDir::open(&run.judged.results.run), run.judged.results.verdict);

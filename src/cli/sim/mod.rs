@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use clap::Args;
 use rashomon_campaign::internal::options::parse_seeds;
@@ -21,6 +21,7 @@ use rashomon_campaign::internal::output::OutputKind;
 use rashomon_checker::VerdictKind;
 use rashomon_checker::internal::common::text::quote;
 use rashomon_harness::internal::events::fault_log::SEQUENCE;
+use rashomon_harness::run::run_dir::RunDir;
 use rashomon_report::internal::document::look::Detail;
 use rashomon_report::internal::run::terminal::run_summary::format_run;
 use rashomon_search::campaign::plan::Shard;
@@ -207,7 +208,7 @@ fn run_single_scenario(
     let started = Instant::now();
     let node_traces = arguments.trace_nodes.is_some();
     let record = RecordOptions { story: arguments.trace, node_traces, ..RecordOptions::NOTHING };
-    let mut run = run_scenario(&Stores, scenario, record)?;
+    let mut run = as_latest(arguments.out.as_deref(), || run_scenario(&Stores, scenario, record))?;
     let elapsed = started.elapsed();
     let seed = run.seed;
     compare_with_stored(stored, &mut run)?;
@@ -303,7 +304,8 @@ fn run_seed_range(settings: &Settings, arguments: &SimArguments) -> CommandResul
     };
     let planned = (seeds.end() - seeds.start()).saturating_add(1);
     let progress = Progress::begin(&seeds, done.clone());
-    let explored = explore_and_survey(settings, seeds, options);
+    let own_parent = arguments.out.as_deref().filter(|_| arguments.shard.is_none());
+    let explored = as_latest(own_parent, || explore_and_survey(settings, seeds, options));
     progress.end();
     let (mut exploration, survey) = explored?;
     if settings.has_walk() {
@@ -314,9 +316,7 @@ fn run_seed_range(settings: &Settings, arguments: &SimArguments) -> CommandResul
     let out = arguments.out.as_deref();
     let saved = exploration.first.as_mut().map_or(Exit::Valid, |first| save_run(first, out, false));
     let mut summary = Summary::of(exploration, survey);
-    let finished = summary.coverage.seeds;
-    let incomplete = (signals.exit().is_some() && finished < planned)
-        .then(|| format!("interrupted after {finished} of {planned} seeds"));
+    let incomplete = signals.exit().and_then(|_| summary.interruption(planned));
     if incomplete.is_some() {
         summary.verdict = summary.verdict.worst(VerdictKind::Unknown);
     }
@@ -325,7 +325,7 @@ fn run_seed_range(settings: &Settings, arguments: &SimArguments) -> CommandResul
     let mut exit = saved.worst(summary.verdict.into());
     let written = match (arguments.shard, out, signals.exit()) {
         (Some(shard), Some(out), None) => all.write_result(out, shard, &summary),
-        (None, Some(out), None) if summary.coverage.violations == 0 => {
+        (None, Some(out), _) if summary.coverage.violations == 0 => {
             all.write_whole_result(out, &summary)
         }
         _ => Ok(()),
@@ -335,6 +335,19 @@ fn run_seed_range(settings: &Settings, arguments: &SimArguments) -> CommandResul
         exit = exit.worst(Exit::Infrastructure);
     }
     Ok(signals.exit().map_or(exit, |signal| signal.worst(exit)))
+}
+
+/// Calls `simulate`, while the link `latest` in `out` names an empty directory. If the command is killed
+/// meanwhile, an earlier result does not pass for its own.
+pub(super) fn as_latest<T>(out: Option<&Path>, simulate: impl FnOnce() -> T) -> T {
+    // An unwritable directory is reported when the result is saved.
+    let placeholder =
+        out.and_then(|out| RunDir::create(out, "sim-unfinished", SystemTime::now()).ok());
+    let result = simulate();
+    if let Some(directory) = placeholder {
+        let _ = fs::remove_dir(directory.path());
+    }
+    result
 }
 
 /// Writes one trace file per node to the directory `path`, or a single file if `path` ends in

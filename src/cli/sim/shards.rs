@@ -94,7 +94,10 @@ fn summary_of(merged: ShardResult<ShardedSeeds>) -> (Summary, Option<String>) {
     let (incomplete, mut summary) = (merged.incomplete(), merged.summary);
     let verdicts = incomplete.iter().map(|finding| finding.kind.verdict());
     summary.verdict = verdicts.fold(summary.verdict, VerdictKind::worst);
-    (summary, incomplete.map(|finding| finding.message))
+    // Only a signal ends the seeds early without a violation.
+    let planned = merged.work.last.saturating_sub(merged.work.first).saturating_add(1);
+    let interruption = summary.interruption(planned).filter(|_| summary.coverage.violations == 0);
+    (summary, incomplete.map(|finding| finding.message).or(interruption))
 }
 
 /// Returns the view of the `merged` shards for a page, and the exit code.

@@ -69,6 +69,12 @@ impl Summary {
         }
     }
 
+    /// Says how far the seeds got, if fewer than the `planned` number were run.
+    pub(super) fn interruption(&self, planned: u64) -> Option<String> {
+        let finished = self.coverage.seeds;
+        (finished < planned).then(|| format!("interrupted after {finished} of {planned} seeds"))
+    }
+
     /// Merges in the summary of a later range of seeds.
     pub(super) fn add(&mut self, later: Summary) {
         self.coverage.add(later.coverage);

@@ -2,7 +2,8 @@
 //!
 //! `plans.rs` cuts the history of one run.
 
-use std::fs;
+use std::time::Duration;
+use std::{fs, thread};
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -82,4 +83,30 @@ fn a_run_that_marks_no_end_in_its_history_is_complete_only_with_its_results() {
     fs::remove_file(run.join("results.json")).unwrap();
     fs::create_dir_all(run.join("nodes")).unwrap();
     assert_eq!(check(), Some(3));
+}
+
+#[test]
+fn an_earlier_verdict_does_not_pass_for_that_of_a_stopped_simulation() {
+    for (command, signal) in [
+        ("sim --seeds 1..1000000 --time-limit 2s --jobs 1", "TERM"),
+        ("sim --seeds 1..1000000 --time-limit 2s --jobs 1", "KILL"),
+        ("sim --seed 1 --workload register --nemesis none --time-limit 50m", "TERM"),
+        ("test --sim --seed 1 --time-limit 50m", "TERM"),
+    ] {
+        let dir = TestDir::new();
+        let earlier = dir.rashomon(&words("test --sim --seed 1 --time-limit 1s --nemesis none"));
+        assert_eq!(earlier.code(), Some(0), "{}", earlier.full_output());
+        let latest = || fs::read_link(dir.path().join("runs/latest")).unwrap();
+        let earlier = latest();
+        let running = dir.start(&words(&format!("{command} --out runs")));
+        for _ in 0..6_000 {
+            if latest() != earlier {
+                break;
+            }
+            thread::sleep(Duration::from_millis(5));
+        }
+        running.signal(signal);
+        running.finish();
+        assert_no_verdict(&dir, "runs/latest", &format!("{command}, after {signal}"));
+    }
 }
