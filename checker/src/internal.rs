@@ -27,6 +27,7 @@ pub mod history {
 }
 pub mod linearizability { pub use crate::linearizability::*; }
 pub mod model { pub use crate::model::*; }
+#[cfg(feature = "stream")]
 pub mod online { pub use crate::online::*; }
 #[cfg(feature = "program")]
 pub mod program { pub use crate::program::*; }
