@@ -1,9 +1,8 @@
 //! `rashomon zoo`: searches for every planted bug in the simulator, and checks that harmless
 //! changes (controls) cause no false positives.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread;
+use rashomon_campaign::internal::runner::{Environment, Failure, Unobserved};
+use std::num::NonZeroU16;
 use std::time::Duration;
 
 use clap::Args;
@@ -13,7 +12,7 @@ use rashomon_stores::internal::mutant::Mutant;
 use rashomon_stores::internal::unknown_name::UnknownName;
 use serde::Serialize;
 
-use super::shared::signals::Signals;
+use super::campaign::interrupts::InterruptibleRuntime;
 use super::{fail, print_error, print_json, print_summary};
 use crate::exit::Exit;
 use crate::zoo::{Outcome, Report, SearchLimits, hunt_until, table};
@@ -53,25 +52,23 @@ pub(super) fn run(arguments: &ZooArguments) -> Exit {
             return Exit::Usage;
         }
     };
-    let cpus = || thread::available_parallelism().map_or(1, usize::from);
     let limits = SearchLimits {
-        jobs: arguments.jobs.map_or_else(cpus, usize::from),
+        jobs: arguments.jobs.and_then(NonZeroU16::new),
         time_limit: arguments.time_limit,
         control_seeds: arguments.control_seeds,
         run: arguments.run_duration,
         ..SearchLimits::default()
     };
-    let stop = Arc::new(AtomicBool::new(false));
-    let signals = match Signals::listen_on_thread(stop.clone()) {
-        Ok(signals) => signals,
+    let runtime = match InterruptibleRuntime::start() {
+        Ok(runtime) => runtime,
         Err(error) => return fail(Exit::Infrastructure, &error),
     };
-    match search_for_all_bugs(&selected, limits, &stop) {
+    match search_for_all_bugs(&selected, limits, &runtime.environment(&Unobserved)) {
         Ok(reports) => {
             let exit = print_reports(&reports, arguments);
-            signals.exit().map_or(exit, |signal| signal.worst(exit))
+            runtime.signal_exit_code().map_or(exit, |signal| signal.worst(exit))
         }
-        Err(error) => fail(Exit::Bug, &error),
+        Err(error) => fail(Exit::Bug, &*error),
     }
 }
 
@@ -108,13 +105,13 @@ fn select_bugs(names: &[String]) -> Result<Vec<(Store, &'static Mutant)>, Unknow
 fn search_for_all_bugs(
     selected: &[(Store, &'static Mutant)],
     limits: SearchLimits,
-    stop: &AtomicBool,
-) -> Result<Vec<Report>, rashomon_simulator::verdict::SeedError> {
+    environment: &Environment<'_>,
+) -> Result<Vec<Report>, Failure> {
     let mut reports = Vec::new();
     for (number, (store, mutant)) in selected.iter().enumerate() {
-        let report = hunt_until(*store, mutant, limits, stop)?;
+        let report = hunt_until(*store, mutant, limits, environment)?;
         // An interrupted search does not count as a missed bug.
-        if stop.load(Ordering::Relaxed) && report.fate != Outcome::Caught {
+        if *environment.stop.borrow() && report.fate != Outcome::Caught {
             break;
         }
         let Report { fate, seeds, wall_s, .. } = &report;

@@ -9,6 +9,7 @@ use rashomon_campaign::internal::runner::records::{record_with_error, record_wit
 use rashomon_campaign::internal::runner::simulated::{MinimisingTask, SimulatedJob};
 use rashomon_campaign::internal::runner::{Failure, Observer};
 use rashomon_checker::internal::common::text::quote;
+use rashomon_harness::internal::events::fault_log::SEQUENCE;
 use rashomon_harness::internal::judge::signature::Signature;
 use rashomon_harness::judge::Judged;
 use rashomon_harness::plan::Plan;
@@ -26,21 +27,39 @@ use rashomon_simulator::internal::system::Stores;
 use rashomon_simulator::internal::verdict::check::run_seed;
 use rashomon_simulator::verdict::CheckedRun;
 
-/// A campaign's job with these settings.
-pub(crate) struct Simulated(pub(crate) Settings);
+/// A campaign's job in the simulator.
+pub(crate) struct Simulated {
+    pub(crate) settings: Settings,
+    /// Whether each run records what it has tested, which triples the size of its line.
+    pub(crate) records_coverage: bool,
+}
 
 impl SimulatedJob for Simulated {
     fn run(&self, cell: &Cell, seed: u64) -> Line {
-        let (run, mut evidence) = match simulate(&self.0, seed) {
+        let (run, mut evidence) = match simulate(&self.settings, seed) {
             Ok(simulated) => simulated,
             Err(error) => {
-                return record_with_error(cell, seed, Ending::Bug, &error, &self.0.command(seed))
-                    .into();
+                return record_with_error(
+                    cell,
+                    seed,
+                    Ending::Bug,
+                    &error,
+                    &self.settings.command(seed),
+                )
+                .into();
             }
         };
         let mut record = record_with_verdict(cell, &run.judged.results);
         run.add_environment_to(evidence.measures_mut());
-        evidence.measures_mut().supported = Some(simulated_kinds_of(&self.0.profile));
+        evidence.measures_mut().supported = Some(simulated_kinds_of(&self.settings.profile));
+        if self.records_coverage {
+            let mut coverage = run.coverage();
+            if self.settings.has_walk() {
+                // A walk has more steps than a run needs, so it is never expected to finish.
+                coverage.faults.remove(SEQUENCE);
+            }
+            evidence.set_coverage(coverage);
+        }
         if let Some(breach) = &run.recorded.breach {
             record.kind = Some(Signature::invariant(breach.invariant));
         }
@@ -48,11 +67,11 @@ impl SimulatedJob for Simulated {
     }
 
     fn save_report(&self, seed: u64, directory: &Path, name: &str) -> Result<(), Failure> {
-        save_report(&mut run_seed(&self.0, seed, RecordOptions::NOTHING)?, directory, name)
+        save_report(&mut run_seed(&self.settings, seed, RecordOptions::NOTHING)?, directory, name)
     }
 
     fn minimise(&self, task: &MinimisingTask<'_>) -> Option<Result<MinimisedRun, Failure>> {
-        minimised::minimise(&self.0, task)
+        minimised::minimise(&self.settings, task)
     }
 }
 

@@ -12,7 +12,8 @@ pub(crate) mod table;
 #[cfg(test)]
 mod tests;
 
-use std::sync::atomic::AtomicBool;
+use rashomon_campaign::internal::runner::{Environment, Failure};
+use std::num::NonZeroU16;
 use std::time::{Duration, Instant};
 
 use rashomon_builtin::profile;
@@ -31,13 +32,13 @@ use rashomon_stores::internal::catalogue::Store;
 use rashomon_stores::internal::mutant::{BugSymptom, Mutant};
 use serde::Serialize;
 
-use seed_search::{SeedSearchLimits, SeedSearchResult, find_lowest_failing_seed};
+use seed_search::{SeedOutcome, SeedSearch};
 
 /// Limits on the search for one planted bug.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SearchLimits {
-    /// Number of threads.
-    pub jobs: usize,
+    /// Number of threads. Default: one per CPU.
+    pub jobs: Option<NonZeroU16>,
     /// Maximum wall-clock time to search for one planted bug.
     pub time_limit: Duration,
     /// Number of seeds to run for each harmless change that checks for false positives.
@@ -50,11 +51,11 @@ pub(crate) struct SearchLimits {
 }
 
 impl Default for SearchLimits {
-    /// Returns one thread, one minute per planted bug, 200 seeds per harmless change, and
+    /// Returns one minute per planted bug, 200 seeds per harmless change, and
     /// ten-second runs.
     fn default() -> Self {
         SearchLimits {
-            jobs: 1,
+            jobs: None,
             time_limit: Duration::from_secs(60),
             control_seeds: 200,
             breach_seeds: 200,
@@ -127,7 +128,7 @@ pub(crate) struct Report {
     /// The first seed with an invariant violation, and the invariant's name. Only the seeds tried
     /// in the main search are considered.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub invariant: Option<(u64, &'static str)>,
+    pub invariant: Option<(u64, String)>,
     /// The command that replays the violating seed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub replay: Option<String>,
@@ -171,7 +172,7 @@ pub fn settings(store: Store, mutant: &Mutant, run: Duration) -> Settings {
 }
 
 /// Searches the simulator for one planted bug, or checks one harmless change for false positives.
-/// Returns early when `stop` is set. [`Outcome::Escaped`] then does not mean that the bug was missed.
+/// Returns early when `environment` says to stop. [`Outcome::Escaped`] then does not mean that the bug was missed.
 ///
 /// # Errors
 /// Fails if a seed cannot be simulated or checked.
@@ -179,35 +180,30 @@ pub(crate) fn hunt_until(
     store: Store,
     mutant: &Mutant,
     limits: SearchLimits,
-    stop: &AtomicBool,
-) -> Result<Report, SeedError> {
+    environment: &Environment<'_>,
+) -> Result<Report, Failure> {
     let settings = settings(store, mutant, limits.run);
     let started = Instant::now();
     let last = if mutant.is_control() { limits.control_seeds } else { u64::MAX / 2 };
-    // A harmless change must run all its seeds to rule out false positives, so its timeout is
-    // effectively unlimited.
-    let timeout = if mutant.is_control() { Duration::from_secs(86_400) } else { limits.time_limit };
-    let bounds = SeedSearchLimits { jobs: limits.jobs, last, deadline: started + timeout, stop };
+    // A harmless change must run all its seeds to rule out false positives.
+    let time_budget = (!mutant.is_control()).then_some(limits.time_limit);
+    let search =
+        SeedSearch { settings: &settings, environment, jobs: limits.jobs, last, time_budget };
     let found = match mutant.shows {
-        BugSymptom::Anomaly(_) => {
-            find_lowest_failing_seed(bounds, |seed| find_anomaly(&settings, seed, None))
-        }
+        BugSymptom::Anomaly(_) => search.run(|settings, seed| find_anomaly(settings, seed, None)),
         BugSymptom::Broken(guarantee) => {
-            find_lowest_failing_seed(bounds, |seed| find_anomaly(&settings, seed, Some(guarantee)))
+            search.run(move |settings, seed| find_anomaly(settings, seed, Some(guarantee)))
         }
-        BugSymptom::Invariant(_) => {
-            find_lowest_failing_seed(bounds, |seed| find_invariant_violation(&settings, seed))
-        }
-        BugSymptom::Nothing(_) => {
-            find_lowest_failing_seed(bounds, |seed| find_any_violation(&settings, seed))
-        }
+        BugSymptom::Invariant(_) => search.run(find_invariant_violation),
+        BugSymptom::Nothing(_) => search.run(find_any_violation),
     }?;
     let wall_s = started.elapsed().as_secs_f64();
-    // The search for an invariant violation needs a new deadline, because the main search may have
-    // used up all its time.
-    let deadline = Instant::now() + timeout;
-    let second_search = SeedSearchLimits { deadline, last: limits.breach_seeds, ..bounds };
-    let invariant = first_invariant_violation(&settings, mutant, &found, second_search)?;
+    let mut invariant = None;
+    if matches!(mutant.shows, BugSymptom::Anomaly(_) | BugSymptom::Broken(_)) {
+        let last = found.tried.min(limits.breach_seeds);
+        let breach = SeedSearch { last, ..search }.run(find_invariant_violation)?.caught;
+        invariant = breach.map(|(seed, violation)| (seed, violation.shown));
+    }
     let fate = match (mutant.is_control(), &found.caught) {
         (false, Some(_)) => Outcome::Caught,
         (false, None) => Outcome::Escaped,
@@ -244,7 +240,7 @@ struct DetectedViolation {
     operations: Option<usize>,
 }
 
-type SeedResult = Result<(u64, Option<DetectedViolation>), SeedError>;
+type SeedResult = Result<SeedOutcome<DetectedViolation>, SeedError>;
 
 /// Runs `seed` without invariants, and checks the client history for a violation of `guarantee`, or
 /// of any claimed guarantee if `None`.
@@ -254,7 +250,8 @@ fn find_anomaly(settings: &Settings, seed: u64, guarantee: Option<&str>) -> Seed
         Scenario::generate(seed, settings),
         RecordOptions::NOTHING,
     )?;
-    Ok((run.recorded.virtual_ns, client_visible_violation(&run, guarantee)))
+    let violation = client_visible_violation(&run, guarantee);
+    Ok(SeedOutcome { virtual_ns: run.recorded.virtual_ns, violation })
 }
 
 /// Returns the likely cause of the violation in `seed`, as `rashomon sim` reports it, with
@@ -290,7 +287,7 @@ fn find_invariant_violation(settings: &Settings, seed: u64) -> SeedResult {
         sentence: violated.to_string(),
         operations: None,
     });
-    Ok((recorded.virtual_ns, detection))
+    Ok(SeedOutcome { virtual_ns: recorded.virtual_ns, violation: detection })
 }
 
 /// Runs `seed` with all checks, and returns any violation: an anomaly, an invariant violation, or a
@@ -305,25 +302,5 @@ fn find_any_violation(settings: &Settings, seed: u64) -> SeedResult {
         operations: None,
     };
     let detection = flagged.then(|| client_visible_violation(&run, None).unwrap_or_else(detection));
-    Ok((run.recorded.virtual_ns, detection))
-}
-
-/// Returns the lowest seed with an invariant violation, and the invariant's name. Returns `None`
-/// without searching unless the planted bug is expected to show in the client history.
-fn first_invariant_violation(
-    settings: &Settings,
-    mutant: &Mutant,
-    found: &SeedSearchResult<DetectedViolation>,
-    bounds: SeedSearchLimits<'_>,
-) -> Result<Option<(u64, &'static str)>, SeedError> {
-    if !matches!(mutant.shows, BugSymptom::Anomaly(_) | BugSymptom::Broken(_)) {
-        return Ok(None);
-    }
-    let last = found.tried.min(bounds.last);
-    let try_seed = |seed| {
-        let recorded = Stores.simulate(&Scenario::generate(seed, settings), RecordOptions::NOTHING);
-        let recorded = recorded.map_err(|error| SeedError::Simulate(seed, error))?;
-        Ok((recorded.virtual_ns, recorded.breach.map(|violated| violated.invariant)))
-    };
-    Ok(find_lowest_failing_seed(SeedSearchLimits { last, ..bounds }, try_seed)?.caught)
+    Ok(SeedOutcome { virtual_ns: run.recorded.virtual_ns, violation: detection })
 }

@@ -1,22 +1,36 @@
-//! Parallel search for the lowest seed whose simulated run has a violation.
+//! Finds the lowest seed whose simulated run shows a planted bug.
 
-use std::ops::ControlFlow::{Break, Continue};
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Instant;
+use std::num::NonZeroU16;
+use std::time::Duration;
 
-use rashomon_search::pool;
+use rashomon_campaign::internal::runner::campaign::{Campaign, CampaignSettings};
+use rashomon_campaign::internal::runner::jobs::{Job, JobKind};
+use rashomon_campaign::internal::runner::{Environment, Failure};
+use rashomon_search::campaign::plan::Part;
+use rashomon_search::triage::coverage::Coverage;
+use rashomon_search::triage::evidence::{Evidence, Line};
+use rashomon_search::triage::record::{Cell, Ending, Record};
+use rashomon_simulator::Settings;
+use rashomon_simulator::verdict::SeedError;
 
-/// Limits for one search.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct SeedSearchLimits<'a> {
-    /// Number of threads.
-    pub(super) jobs: usize,
-    /// The last seed to try; the first is 1.
+/// A search of the seeds from 1 on.
+#[derive(Clone, Copy)]
+pub(super) struct SeedSearch<'a> {
+    pub(super) settings: &'a Settings,
+    pub(super) environment: &'a Environment<'a>,
+    /// Number of threads. Default: one per CPU.
+    pub(super) jobs: Option<NonZeroU16>,
+    /// The last seed to try.
     pub(super) last: u64,
     /// Time after which no new seed starts.
-    pub(super) deadline: Instant,
-    /// Flag that stops the search early.
-    pub(super) stop: &'a AtomicBool,
+    pub(super) time_budget: Option<Duration>,
+}
+
+/// What one seed has shown.
+pub(super) struct SeedOutcome<T> {
+    /// The virtual time of its run, in nanoseconds.
+    pub(super) virtual_ns: u64,
+    pub(super) violation: Option<T>,
 }
 
 /// The result of a search.
@@ -30,88 +44,58 @@ pub(super) struct SeedSearchResult<T> {
     pub(super) caught: Option<(u64, T)>,
 }
 
-/// Runs seeds in order until one has a finding. `run_seed` returns the run's virtual time in
-/// nanoseconds, and its finding, if any. The result does not depend on the number of threads,
-/// unless the deadline is reached.
-///
-/// # Errors
-/// Returns the error of the lowest seed that fails.
-pub(super) fn find_lowest_failing_seed<T: Send, E: Send>(
-    bounds: SeedSearchLimits<'_>,
-    run_seed: impl Fn(u64) -> Result<(u64, Option<T>), E> + Sync,
-) -> Result<SeedSearchResult<T>, E> {
-    // Seeds start in order, so when one ends the search, all lower seeds have already started.
-    let has_ended = AtomicBool::new(false);
-    let stop = || {
-        has_ended.load(Ordering::Relaxed)
-            || bounds.stop.load(Ordering::Relaxed)
-            || Instant::now() >= bounds.deadline
-    };
-    let try_seed = |seed| {
-        let result = run_seed(seed);
-        has_ended.fetch_or(!matches!(result, Ok((_, None))), Ordering::Relaxed);
-        (seed, result)
-    };
-    let mut found = SeedSearchResult { tried: 0, virtual_ns: 0, caught: None };
-    let add = |(seed, result): (u64, Result<(u64, Option<T>), E>)| match result {
-        Ok((virtual_ns, finding)) => {
-            found.tried += 1;
-            found.virtual_ns += virtual_ns;
-            found.caught = finding.map(|finding| (seed, finding));
-            if found.caught.is_some() { Break(Ok(())) } else { Continue(()) }
+impl SeedSearch<'_> {
+    /// Runs the seeds in order until `check` finds a violation. The result does not depend on the number
+    /// of threads, unless the time runs out.
+    ///
+    /// # Errors
+    /// Returns the error of the lowest seed that fails.
+    pub(super) fn run<T>(
+        self,
+        check: impl Fn(&Settings, u64) -> Result<SeedOutcome<T>, SeedError>
+        + Copy
+        + Send
+        + Sync
+        + 'static,
+    ) -> Result<SeedSearchResult<T>, Failure> {
+        if self.last == 0 {
+            return Ok(SeedSearchResult { tried: 0, virtual_ns: 0, caught: None });
         }
-        Err(error) => Break(Err(error)),
-    };
-    pool::ordered(bounds.jobs, 1..=bounds.last, stop, try_seed, add).break_value().transpose()?;
-    Ok(found)
+        let settings = self.settings.clone();
+        let run = move |cell: &Cell, seed| line_of(cell, seed, &check(&settings, seed));
+        let cell = Cell {
+            store: self.settings.profile.name.clone(),
+            bug: self.settings.bug.clone(),
+            workload: self.settings.workload.to_string(),
+            faults: self.settings.nemesis.to_string(),
+        };
+        let part = Part { cell, command: self.settings.command(0) };
+        let job = Job { part, work: JobKind::Custom(Box::new(run)) };
+        let mut campaign = CampaignSettings::for_search(job, 1..=self.last, self.jobs)?;
+        campaign.time_budget = self.time_budget;
+        let result = Campaign::unsaved(&campaign).run(self.environment.clone())?;
+
+        // The seed that ended the search is run again for its violation or its error.
+        let mut caught = None;
+        if let Some(line) = result.stored.runs().pop()
+            && line.record.ending != Ending::Valid
+        {
+            let seed = line.record.seed;
+            caught = check(self.settings, seed)?.violation.map(|violation| (seed, violation));
+        }
+        let virtual_ns = result.summary.tally.coverage.map_or(0, |coverage| coverage.virtual_ns);
+        Ok(SeedSearchResult { tried: result.summary.counts.runs(), virtual_ns, caught })
+    }
 }
 
-#[cfg(test)]
-mod tests {
-    use std::thread;
-    use std::time::Duration;
-
-    use super::*;
-
-    static NEVER_STOP: AtomicBool = AtomicBool::new(false);
-
-    fn bounds(jobs: usize, last: u64) -> SeedSearchLimits<'static> {
-        SeedSearchLimits {
-            jobs,
-            last,
-            deadline: Instant::now() + Duration::from_secs(3600),
-            stop: &NEVER_STOP,
-        }
-    }
-
-    #[test]
-    fn finds_the_lowest_seed_with_any_number_of_threads() {
-        for jobs in [1, 2, 7] {
-            let run_seed = |seed: u64| {
-                // Make the lowest matching seed finish last.
-                thread::sleep(Duration::from_millis(if seed == 10 { 20 } else { 0 }));
-                Ok::<_, ()>((5, (seed % 11 >= 10).then_some(seed * 2)))
-            };
-            let found = find_lowest_failing_seed(bounds(jobs, 100), run_seed).expect("no error");
-            assert_eq!((found.tried, found.virtual_ns, found.caught), (10, 50, Some((10, 20))));
-        }
-    }
-
-    #[test]
-    fn handles_no_finding_errors_and_early_stops() {
-        let found = find_lowest_failing_seed(bounds(3, 20), |_| Ok::<_, ()>((1, None::<u8>)))
-            .expect("no error");
-        assert_eq!((found.tried, found.caught), (20, None));
-        let broken = find_lowest_failing_seed(bounds(3, 20), |seed| match seed {
-            4.. => Err(seed),
-            _ => Ok((1, None::<u8>)),
-        });
-        assert_eq!(broken.map(|found| found.tried), Err(4));
-        let late = SeedSearchLimits { deadline: Instant::now(), ..bounds(2, 20) };
-        let stopped = SeedSearchLimits { stop: &AtomicBool::new(true), ..bounds(2, 20) };
-        for bounds in [late, stopped] {
-            let found = find_lowest_failing_seed(bounds, |_| Ok::<_, ()>((1, None::<u8>)));
-            assert_eq!(found.map(|found| found.tried), Ok(0));
-        }
-    }
+fn line_of<T>(cell: &Cell, seed: u64, outcome: &Result<SeedOutcome<T>, SeedError>) -> Line {
+    let (ending, virtual_ns) = match outcome {
+        Ok(SeedOutcome { virtual_ns, violation: None }) => (Ending::Valid, *virtual_ns),
+        Ok(SeedOutcome { virtual_ns, violation: Some(_) }) => (Ending::Violation, *virtual_ns),
+        Err(_) => (Ending::Bug, 0),
+    };
+    let mut evidence = Evidence::default();
+    evidence.set_coverage(Coverage { virtual_ns, ..Coverage::default() });
+    let record = Record::new(cell, seed, ending, String::new(), String::new());
+    Line { record, evidence: Some(evidence) }
 }

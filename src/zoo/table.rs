@@ -1,11 +1,11 @@
 //! Formats the results of `rashomon zoo` as a table, and the bug catalogue as text or Markdown.
 
+use rashomon_harness::internal::judge::signature::Signature;
 use rashomon_report::internal::document::markdown::to_markdown;
 use rashomon_report::internal::document::table::{Column, Table};
 use rashomon_report::internal::document::terminal::to_plain_text;
 use rashomon_report::internal::document::text::Text;
 use rashomon_report::internal::document::{Block, Row};
-use rashomon_simulator::internal::output::labels;
 use rashomon_stores::internal::mutant::{BugSymptom, Mutant};
 
 use super::Report;
@@ -47,13 +47,15 @@ pub(crate) fn render(reports: &[Report], control_seeds: u64) -> String {
 
 fn format_row(report: &Report) -> [String; 8] {
     let operations = report.operations.map_or("-".to_owned(), |count| count.to_string());
-    let invariant =
-        report.invariant.map(|(seed, name)| format!("{}, seed {seed}", labels::invariant(name)));
+    let invariant = report
+        .invariant
+        .as_ref()
+        .map(|(seed, name)| format!("{}, seed {seed}", Signature::invariant_label(name)));
     [
         report.mutant.name.to_owned(),
         report.seeds.to_string(),
         format!("{:.0} s", report.virtual_s),
-        report.shown.as_deref().map_or("-", labels::invariant).to_owned(),
+        report.shown.as_deref().map_or("-", Signature::invariant_label).to_owned(),
         operations,
         invariant.unwrap_or_else(|| "-".into()),
         report.fate.as_str().to_owned(),

@@ -17,7 +17,7 @@ use rashomon_simulator::internal::verdict::check::run_seed;
 use super::*;
 
 const QUICK_LIMITS: SearchLimits = SearchLimits {
-    jobs: 2,
+    jobs: NonZeroU16::new(2),
     time_limit: Duration::from_secs(600),
     control_seeds: 2,
     breach_seeds: 0,
@@ -33,6 +33,14 @@ fn planted_bug(name: &str) -> &'static Mutant {
         .find(|(_, entry)| entry.name == name)
         .expect("the entry is in the catalogue");
     entry
+}
+
+fn hunt(store: Store, mutant: &Mutant, limits: SearchLimits) -> Report {
+    let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+    let (_sender, stop) = tokio::sync::watch::channel(false);
+    let observer = &rashomon_campaign::internal::runner::Unobserved;
+    let environment = Environment { runtime: &runtime, stop, observer, simulate_plan: None };
+    hunt_until(store, mutant, limits, &environment).expect("the simulation succeeds")
 }
 
 #[test]
@@ -109,9 +117,8 @@ fn mutants_are_caught_from_the_client_history() {
     // Searches for one planted bug. Returns its name and diagnosis if the diagnosis suggests
     // bugs, but not the mechanism that this one breaks.
     let caught = |(store, mutant): &(Store, &'static Mutant)| {
-        let single_thread = SearchLimits { jobs: 1, ..QUICK_LIMITS };
-        let report = hunt_until(*store, mutant, single_thread, &AtomicBool::new(false))
-            .expect("the simulation succeeds");
+        let single_thread = SearchLimits { jobs: Some(NonZeroU16::MIN), ..QUICK_LIMITS };
+        let report = hunt(*store, mutant, single_thread);
         assert_eq!(report.fate, Outcome::Caught, "{report:?}");
         assert!(report.operations.is_some_and(|count| count > 0), "{report:?}");
         assert!(report.replay.is_some_and(|replay| replay.contains(mutant.name)));
@@ -141,40 +148,27 @@ fn every_planted_bug_has_a_mechanism_that_reports_can_name() {
 
 #[test]
 fn bug_invisible_to_clients_is_caught_by_its_invariant() {
-    let report = hunt_until(
-        Store::default(),
-        planted_bug("commit-goes-back"),
-        QUICK_LIMITS,
-        &AtomicBool::new(false),
-    )
-    .expect("the simulation succeeds");
+    let report = hunt(Store::default(), planted_bug("commit-goes-back"), QUICK_LIMITS);
     assert_eq!((report.fate, report.shown.as_deref()), (Outcome::Caught, Some("commit monotonic")));
 }
 
 #[test]
 fn invariant_violation_is_reported_even_if_the_first_search_times_out() {
     let brief = SearchLimits {
-        jobs: 1,
+        jobs: Some(NonZeroU16::MIN),
         breach_seeds: 3,
         time_limit: Duration::from_secs(2),
         ..QUICK_LIMITS
     };
-    let report = hunt_until(
-        Store::default(),
-        planted_bug("vote-before-fsync"),
-        brief,
-        &AtomicBool::new(false),
-    )
-    .expect("the simulation succeeds");
-    assert_eq!(report.invariant, Some((1, "durable promises")), "{report:?}");
+    let report = hunt(Store::default(), planted_bug("vote-before-fsync"), brief);
+    assert_eq!(report.invariant, Some((1, "durable promises".into())), "{report:?}");
 }
 
 #[test]
 #[ignore = "gate"]
 fn harmless_changes_cause_no_false_positives() {
     for (store, control) in all_planted_bugs().filter(|(_, entry)| entry.is_control()) {
-        let report = hunt_until(store, control, QUICK_LIMITS, &AtomicBool::new(false))
-            .expect("the simulation succeeds");
+        let report = hunt(store, control, QUICK_LIMITS);
         assert_eq!((report.fate, report.seeds), (Outcome::Clean, 2), "{report:?}");
     }
 }

@@ -12,8 +12,10 @@ use parking_lot::Mutex;
 use rashomon_harness::internal::run::late_writes::ObservedDelays;
 use rashomon_harness::internal::run::virtual_time::VirtualTime;
 use rashomon_search::campaign::log::{Log, LogError};
+use rashomon_search::campaign::omitted::Omitted;
 use rashomon_search::campaign::plan::{Plan, Shard, Slot};
 use rashomon_search::campaign::summary::lines_of_shard;
+use rashomon_search::comparison::plan::Mode;
 use rashomon_search::hunt::is_hunt;
 use rashomon_search::hunt::state::Entry;
 use rashomon_search::pool;
@@ -55,6 +57,8 @@ pub struct CampaignExecutor<'a> {
 pub struct ShardRuns {
     /// The earlier lines of the log and the new ones, with their known issues waived.
     pub lines: Vec<Line>,
+    /// The totals of the runs that `lines` leaves out.
+    pub omitted: Omitted,
     /// The result of writing the log. After an error no new run starts, but `lines` still has the
     /// runs that finished.
     pub written: Result<(), LogError>,
@@ -62,8 +66,9 @@ pub struct ShardRuns {
 
 /// The log of a shard in progress, and the lines of the runs that have finished since it was opened.
 struct Output {
-    log: Log,
+    log: Option<Log>,
     lines: Vec<Line>,
+    omitted: Omitted,
     written: Result<(), LogError>,
 }
 
@@ -97,12 +102,12 @@ impl<'a> CampaignExecutor<'a> {
     }
 
     /// Executes the runs of `shard`, skipping those that already have a verdict in `earlier`, the
-    /// lines of the log so far.
+    /// lines of the `log` so far.
     pub fn run_shard(
         &self,
         plan: &Plan,
         shard: Shard,
-        log: Log,
+        log: Option<Log>,
         mut earlier: Vec<Line>,
     ) -> ShardRuns {
         let directories = [self.directory.to_owned()];
@@ -121,12 +126,14 @@ impl<'a> CampaignExecutor<'a> {
         let is_violation = |line: &Line| line.record.ending == Ending::Violation && !is_hunt(plan);
         self.has_violation.store(earlier.iter().any(is_violation), Ordering::Relaxed);
         let slots = plan.slots(shard).filter(|slot| !done.contains_key(&key(slot)));
-        let output = Mutex::new(Output { log, lines: Vec::new(), written: Ok(()) });
-        let lock_output = || output.lock();
+        let omitted = Omitted::default();
+        let output = Mutex::new(Output { log, lines: Vec::new(), omitted, written: Ok(()) });
         let save = |mut line: Line, entry: Option<&Entry>| {
-            let Output { log, lines, written } = &mut *lock_output();
+            let Output { log, lines, omitted, written } = &mut *output.lock();
             // A failed write may have left a partial line, so nothing more may be appended.
-            if written.is_ok() {
+            if let Some(log) = log
+                && written.is_ok()
+            {
                 *written = match entry {
                     Some(entry) => log.append_line(entry),
                     None => log.append_line(&line),
@@ -136,21 +143,36 @@ impl<'a> CampaignExecutor<'a> {
             observer.run_finished(&line.record);
             self.has_violation.fetch_or(is_violation(&line), Ordering::Relaxed);
             self.errors.fetch_add(u32::from(!line.record.ending.is_verdict()), Ordering::Relaxed);
-            lines.push(line);
+            lines.extend(omitted.sift(line, self.limits.listed_runs_max));
         };
         let run =
             |slot| self.execute_run(slot, &|entry| save(entry.record.clone().into(), Some(entry)));
         let keep = |line: Option<Line>| {
-            line.into_iter().for_each(|line| save(line, None));
-            if lock_output().written.is_ok() {
-                ControlFlow::Continue(())
-            } else {
+            if let Some(line) = line {
+                save(line, None);
+            }
+            if output.lock().written.is_err() || self.has_failed() {
                 ControlFlow::Break(())
+            } else {
+                ControlFlow::Continue(())
             }
         };
-        pool::unordered(self.limits.jobs, slots, || self.should_stop(), run, keep);
-        let Output { lines, written, .. } = output.into_inner();
-        ShardRuns { lines: earlier.into_iter().chain(lines).collect(), written }
+        let should_stop = || self.should_stop();
+        if plan.manner == Mode::Sim && !is_hunt(plan) {
+            // The seeds after the one that ends the campaign are dropped, so that the result does not
+            // depend on the number of threads.
+            let _ = pool::ordered(self.limits.jobs, slots, should_stop, run, keep);
+        } else {
+            pool::unordered(self.limits.jobs, slots, should_stop, run, keep);
+        }
+        let Output { lines, omitted, written, .. } = output.into_inner();
+        ShardRuns { lines: earlier.into_iter().chain(lines).collect(), omitted, written }
+    }
+
+    /// Returns whether the runs so far have the violation or the errors at which the campaign ends.
+    fn has_failed(&self) -> bool {
+        self.limits.until_violation && self.has_violation.load(Ordering::Relaxed)
+            || self.limits.errors_max.is_some_and(|max| self.errors.load(Ordering::Relaxed) >= max)
     }
 
     /// Returns `true` if the caller has requested a stop.
@@ -165,8 +187,7 @@ impl<'a> CampaignExecutor<'a> {
         let is_finished_hunt =
             |job: &Job| matches!(&job.work, JobKind::Hunt(hunter) if hunter.is_finished());
         is_past_deadline
-            || self.limits.until_violation && self.has_violation.load(Ordering::Relaxed)
-            || self.limits.errors_max.is_some_and(|max| self.errors.load(Ordering::Relaxed) >= max)
+            || self.has_failed()
             || self.is_stopped()
             || self.jobs.iter().any(is_finished_hunt)
     }
@@ -180,6 +201,7 @@ impl<'a> CampaignExecutor<'a> {
         // A panic in one run must not abort the others.
         let run = catch_unwind(AssertUnwindSafe(|| match work {
             JobKind::Sim(settings) => Some(settings.run(&part.cell, slot.seed)),
+            JobKind::Custom(run) => Some(run(&part.cell, slot.seed)),
             JobKind::Live(store, request) => {
                 match build_live_run_plan(&**store, request, slot.seed) {
                     Ok(plan) => self.run_with_evidence(&part.cell, &**store, &plan),
@@ -220,7 +242,6 @@ mod tests {
     use rashomon_harness::results::Results;
     use rashomon_search::campaign::log::{Loaded, Log};
     use rashomon_search::campaign::plan::{Part, Plan, Shard};
-    use rashomon_search::comparison::plan::Mode;
     use rashomon_search::triage::evidence::Line;
     use rashomon_search::triage::known::KnownIssues;
     use rashomon_search::triage::record::{Cell, Ending, Record};
@@ -283,7 +304,7 @@ mod tests {
         let executor =
             CampaignExecutor::new(directory, &jobs, limits, KnownIssues::default(), environment);
         let (log, _) = Log::open(directory, &plan, Shard::WHOLE).unwrap();
-        executor.run_shard(&plan, Shard::WHOLE, log, earlier.map(Line::from).into())
+        executor.run_shard(&plan, Shard::WHOLE, Some(log), earlier.map(Line::from).into())
     }
 
     #[test]

@@ -23,6 +23,7 @@ use rashomon_search::campaign::plan::{Part, Plan as Campaign};
 use rashomon_search::comparison::plan::Mode;
 use rashomon_search::hunt::scheduler::Hunter;
 use rashomon_search::hunt::walk::simulated::SimulatedRun;
+use rashomon_search::triage::evidence::Line;
 use rashomon_search::triage::record::Cell;
 
 use super::Failure;
@@ -54,10 +55,15 @@ impl Job {
     }
 }
 
+/// Makes the run of a cell with a seed, and returns its line of the log.
+pub type RunSeed = dyn Fn(&Cell, u64) -> Line + Send + Sync;
+
 /// The way a job's runs are executed.
 pub enum JobKind {
     /// Runs in the simulator.
     Sim(Box<dyn SimulatedJob>),
+    /// Simulated runs that this function makes and checks in its own way, and that have no reports.
+    Custom(Box<RunSeed>),
     /// Runs on real processes.
     Live(Arc<dyn System>, Box<Request>),
     /// Runs on real processes, with a workload and faults that `rashomon hunt` chooses for each

@@ -36,8 +36,10 @@ pub struct CampaignLimits {
     pub until_violation: bool,
     /// It also stops once this many runs could not be executed.
     pub errors_max: Option<u32>,
-    /// Whether a violation in virtual time is repeated and minimised.
+    /// Whether a violation in virtual time or in the simulator is repeated and minimised.
     pub repeats_violations: bool,
+    /// The number of valid runs that stay in memory. Of the others, only the totals do.
+    pub listed_runs_max: usize,
     /// The work allowed for minimising a violation in virtual time, as its time on an idle core.
     pub minimising_time: Duration,
     /// Maximum number of attempts for a run that hits an infrastructure failure.
@@ -63,6 +65,7 @@ impl CampaignLimits {
             until_violation: false,
             errors_max: None,
             repeats_violations: true,
+            listed_runs_max: usize::MAX,
             minimising_time: MINIMISING_TIME,
             tries: 3,
             keep_valid: false,
@@ -84,6 +87,7 @@ impl CampaignLimits {
             until_violation: false,
             errors_max: None,
             repeats_violations: true,
+            listed_runs_max: usize::MAX,
             minimising_time: MINIMISING_TIME,
             tries: 2,
             keep_valid: false,

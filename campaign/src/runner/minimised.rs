@@ -99,7 +99,7 @@ impl CampaignExecutor<'_> {
     /// Adds the results of minimising to `stored`, the runs of `shard`. Minimises the best run of
     /// each kind if it has no result yet, unless the caller has requested a stop.
     pub(crate) fn minimise(&self, stored: &mut Stored, shard: Shard) {
-        if stored.plan.manner != Mode::Sim {
+        if stored.plan.manner != Mode::Sim || !self.limits.repeats_violations {
             return;
         }
         stored.minimised = MinimisedRuns::read(&[self.directory.to_owned()]);

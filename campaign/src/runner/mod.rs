@@ -5,7 +5,7 @@
 //!
 //! | module | purpose |
 //! |---|---|
-//! | `campaign` | runs a whole campaign, for the command and for Rust tests |
+//! | `campaign` | runs a whole campaign, for the commands and for Rust tests |
 //! | `jobs` | the combinations of store, workload and faults that can be run |
 //! | `limits` | concurrency, stop conditions and retries |
 //! | `directory` | opens the log, and sets aside the files of superseded runs |
@@ -49,6 +49,7 @@ use simulated::SimulatePlan;
 pub type Failure = Box<dyn std::error::Error>;
 
 /// What the executor needs from the program that runs it.
+#[derive(Clone)]
 pub struct Environment<'a> {
     /// The multi-threaded runtime for runs on real processes.
     pub runtime: &'a Runtime,
@@ -79,4 +80,14 @@ pub trait Observer: Sync {
 
     /// Called if a run's files cannot be saved, and that does not affect its verdict.
     fn save_failed(&self, message: &str);
+}
+
+/// The observer of a campaign that shows no progress, and saves nothing.
+#[derive(Clone, Copy, Debug)]
+pub struct Unobserved;
+
+impl Observer for Unobserved {
+    fn live_run_checked(&self, _cell: &Cell, _results: &Results) {}
+
+    fn save_failed(&self, _message: &str) {}
 }

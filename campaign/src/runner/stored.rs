@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use rashomon_search::campaign::earlier_runs::EarlierRuns;
 use rashomon_search::campaign::log::{Loaded, LogError};
+use rashomon_search::campaign::omitted::Omitted;
 use rashomon_search::campaign::plan::{Plan, Shard};
 use rashomon_search::campaign::summary::Summary;
 use rashomon_search::campaign::summary::lines_of_shard;
@@ -23,6 +24,8 @@ pub struct Stored {
     /// The cells and seeds.
     pub plan: Plan,
     lines: Vec<Line>,
+    /// The totals of the runs that `lines` leaves out.
+    pub(super) omitted: Omitted,
     /// One rerun for each finding of a hunt that only reruns showed.
     reruns: Vec<Line>,
     pub(super) known: KnownIssues,
@@ -43,6 +46,7 @@ impl Stored {
         Stored {
             plan,
             lines,
+            omitted: Omitted::default(),
             reruns,
             known,
             hunt: None,
@@ -119,7 +123,9 @@ impl Stored {
             Some(hunt) => hunt.runs(),
             None => self.lines_of(shard).into_iter().map(Line::as_run).collect(),
         };
-        let mut summary = summary.with_evidence(&runs, &self.known, &self.minimised.results);
+        let mut summary = self.omitted.add_to(summary, |summary| {
+            summary.with_evidence(&runs, &self.known, &self.minimised.results)
+        });
         summary.tally.add_uncounted(&self.uncounted);
         summary
     }

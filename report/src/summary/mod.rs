@@ -8,6 +8,7 @@
 //! | `entry`, `fact` | a kind of violation or a note, and its labelled facts |
 //! | `brief` | fits an entry into a few lines of a terminal |
 //! | `tally` | the counts in the verdict line, and the notes about untested runs and warnings |
+//! | `coverage` | what simulated runs have tested |
 //! | `outcomes` | the number of runs with each outcome, by store and workload |
 //! | `leftovers` | the notes about known issues and waived violations |
 //! | `figures` | the grid of seeds, the faults and the plots on a page |
@@ -15,6 +16,7 @@
 
 mod brief;
 pub mod campaign;
+pub mod coverage;
 pub mod entry;
 pub mod fact;
 pub mod figures;

@@ -13,7 +13,7 @@
 //! | `kinds` | the violations, grouped by their evidence |
 //! | `basis`, `earlier_runs` | what each run tested, and which earlier runs still count |
 //! | `tally` | the untested runs, and the runs' warnings |
-//! | `survey` | the kinds of violation in a range of simulated seeds, which has no log |
+//! | `omitted` | the totals of the uneventful runs that a very long campaign does not keep in memory |
 //! | `entries_file` | the generated file of known issues |
 //! | `minimised` | the short form of one simulated run of each kind |
 //! | `trend` | changes since an earlier campaign |
@@ -28,8 +28,8 @@ pub mod kinds;
 pub mod log;
 pub mod minimised;
 mod missing_shards;
+pub mod omitted;
 pub mod plan;
 pub mod summary;
-pub mod survey;
 pub mod tally;
 pub mod trend;

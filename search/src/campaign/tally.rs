@@ -8,6 +8,7 @@ use rashomon_harness::internal::notes::note::{Note, NoteKind};
 use serde::{Deserialize, Serialize};
 
 use super::summary::Example;
+use crate::triage::coverage::Coverage;
 use crate::triage::evidence::Evidence;
 use crate::triage::groups::Run;
 use crate::triage::measures::Measures;
@@ -36,6 +37,9 @@ pub struct Tally {
     pub warnings: Vec<Warning>,
     /// What the runs tested.
     pub tested: Tested,
+    /// The same in more detail, if the runs have recorded it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub coverage: Option<Coverage>,
 }
 
 /// The totals that show what some runs have tested.
@@ -101,6 +105,9 @@ impl Tally {
 
     pub(super) fn add(&mut self, &Run { record, evidence, .. }: &Run<'_>) {
         self.tested.add(Tested::of(record, evidence.and_then(Evidence::measures)));
+        if let Some(coverage) = evidence.and_then(Evidence::coverage) {
+            self.coverage.get_or_insert_default().add(coverage);
+        }
         match record.ending {
             Ending::Valid => {
                 self.known += u64::from(evidence.is_some_and(Evidence::has_known_issue));
@@ -134,10 +141,13 @@ impl Tally {
     }
 
     /// Adds the tally of later runs.
-    pub(super) fn append(&mut self, later: Tally) {
+    pub fn append(&mut self, later: Tally) {
         self.untested += later.untested;
         self.known += later.known;
         self.tested.add(later.tested);
+        if let Some(coverage) = &later.coverage {
+            self.coverage.get_or_insert_default().add(coverage);
+        }
         self.first_untested = self.first_untested.take().or(later.first_untested);
         self.first_undecided = self.first_undecided.take().or(later.first_undecided);
         later.warnings.into_iter().for_each(|warning| self.add_warning(warning));

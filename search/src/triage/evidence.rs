@@ -111,6 +111,11 @@ impl Evidence {
         evidence
     }
 
+    /// Returns whether the run has any violation, even a waived one.
+    pub(crate) fn has_violations(&self) -> bool {
+        !self.violations.is_empty()
+    }
+
     /// Adds the command and the output of each failed check, which `run` has recorded.
     pub fn add_executions(&mut self, run: &RunDir) {
         let executions = self.executions(run);

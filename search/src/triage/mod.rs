@@ -12,6 +12,7 @@
 //! | `groups` | groups runs into findings |
 //! | `checks` | separates the user's failed tests, commands and assertions |
 //! | `simulation` | what only a simulated run shows, and what a shorter run must repeat |
+//! | `coverage` | the faults, messages and situations that simulated runs have had |
 //! | `related` | joins the findings of simulated runs that show one bug |
 //! | `identity` | what identifies a finding, and its title |
 //! | `entry` | the entry that makes a finding a known issue |
@@ -21,6 +22,7 @@
 
 pub mod associations;
 pub mod checks;
+pub mod coverage;
 mod entry;
 pub mod evidence;
 pub mod groups;

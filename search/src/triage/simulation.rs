@@ -8,6 +8,7 @@ use rashomon_harness::internal::judge::signature::Signature;
 use rashomon_harness::internal::judge::violation::{Severity, Violation};
 use serde::{Deserialize, Serialize};
 
+use super::coverage::Coverage;
 use super::evidence::Evidence;
 
 /// What the simulator saw of a run.
@@ -19,6 +20,9 @@ pub struct Simulation {
     /// The first violation of each invariant, in time order.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub breaches: Vec<Breach>,
+    /// What the run has tested. It is large, so only `rashomon sim` keeps it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub coverage: Option<Box<Coverage>>,
 }
 
 /// The violation of an internal invariant.
@@ -57,6 +61,16 @@ impl Evidence {
             }
         }
         self.simulation = Some(simulation);
+    }
+
+    /// Records what the simulated run has tested.
+    pub fn set_coverage(&mut self, coverage: Coverage) {
+        self.simulation.get_or_insert_default().coverage = Some(Box::new(coverage));
+    }
+
+    /// Returns what the simulated run has tested, if that was recorded.
+    pub(crate) fn coverage(&self) -> Option<&Coverage> {
+        self.simulation.as_ref()?.coverage.as_deref()
     }
 
     /// Returns the cost of the run, if a campaign simulated it.

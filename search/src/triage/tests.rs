@@ -94,7 +94,7 @@ pub(super) fn simulated(seed: u64, invariants: &[&str], violations: &[&str], fau
         at_ns: second * 1_000_000_000,
     };
     let breaches = (1..).zip(invariants).map(breach).collect();
-    evidence.add_simulation(Simulation { work: 1, breaches }, &BTreeMap::new(), "");
+    evidence.add_simulation(Simulation { work: 1, breaches, coverage: None }, &BTreeMap::new(), "");
     evidence.update(&mut record);
     Line { record, evidence: Some(evidence) }
 }

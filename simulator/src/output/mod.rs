@@ -1,5 +1,4 @@
 //! What a simulated run records, and the diagnosis of its violation.
 
-pub mod labels;
 pub mod recorded;
 pub mod snapshots;

@@ -4,13 +4,12 @@ use rashomon_checker::internal::history::event::Event;
 use rashomon_harness::internal::results::messages::MessageLine;
 use rashomon_harness::internal::results::recovery::Recovery;
 use rashomon_nemesis::internal::language::schedule::step::Step;
+use rashomon_search::triage::coverage::{FaultStats, Traffic};
 use rashomon_stores::replica::NodeId;
 use rashomon_stores::witness::InvariantViolation;
 
 use crate::output::snapshots::Snapshots;
-use crate::world::fault_stats::FaultStats;
 use crate::world::messages::TimeRange;
-use crate::world::network::Traffic;
 
 /// Selects the output to record in addition to the history. None of it affects the run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -41,7 +41,8 @@ impl CheckedRun {
     pub(super) fn evidence(&self, times: &Times, history: Option<&History>) -> Evidence {
         let results = &self.judged.results;
         let mut evidence = Evidence::of(results, history);
-        let simulation = Simulation { work: self.work(), breaches: times.breaches.clone() };
+        let simulation =
+            Simulation { work: self.work(), breaches: times.breaches.clone(), coverage: None };
         evidence.add_simulation(simulation, &self.starts_of_environment(), &results.why);
         evidence
     }

@@ -1,4 +1,4 @@
-//! Runs many seeds in parallel, and reports the violations found and the coverage reached.
+//! Runs many seeds of any protocol in parallel, for programs that use the simulator as a library.
 //!
 //! The result depends only on the seeds, not on the number of threads. Seeds start in order. An
 //! exploration that stops at the first violation reports the lowest violating seed, and discards
@@ -13,65 +13,19 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use rashomon_checker::VerdictKind;
 use rashomon_checker::internal::verdict::guarantees::{self, Row};
 use rashomon_harness::internal::events::fault_log::CRASH;
-use rashomon_harness::internal::judge::signature::Signature;
-use rashomon_search::campaign::survey::Survey;
 use rashomon_search::pool;
-use rashomon_search::triage::evidence::Line;
-use rashomon_search::triage::record::{Cell, Record};
-use serde::{Deserialize, Serialize};
+use rashomon_search::triage::coverage::Coverage;
 
 use crate::output::recorded::RecordOptions;
-use crate::run::checkpoints::Times;
 use crate::scenario::settings::Settings;
-use crate::system::{Simulated, Stores};
+use crate::system::Simulated;
 use crate::verdict::check::run_system_seed;
 use crate::verdict::{CheckedRun, SeedError};
-use crate::world::fault_stats::FaultStats;
-use crate::world::network::Traffic;
 
-/// Test coverage, summed over seeds.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Coverage {
-    /// Number of seeds run.
-    pub seeds: u64,
-    /// Number of seeds that tested something and found no violation.
-    pub valid: u64,
-    /// Number of seeds with a violation.
-    pub violations: u64,
-    /// Number of seeds whose check was undecided.
-    pub unknown: u64,
-    /// Number of seeds that tested nothing, because no read succeeded or no fault took effect.
-    pub untested: u64,
-    /// For each guarantee that the store does not claim, the number of seeds that violate it.
-    pub not_guaranteed: BTreeMap<Cow<'static, str>, u64>,
-    /// Total number of operations.
-    pub operations: u64,
-    /// Number of operations that succeeded.
-    pub ok: u64,
-    /// Number of operations that definitely failed.
-    pub fail: u64,
-    /// Number of indeterminate operations.
-    pub info: u64,
-    /// Number of operations that overlapped an active fault.
-    pub overlapping: u64,
-    /// For each fault kind, the number of faults injected and the number that took effect.
-    pub faults: BTreeMap<String, (u64, u64)>,
-    /// Network statistics.
-    pub traffic: Traffic,
-    /// Statistics on node faults.
-    pub fault_stats: FaultStats,
-    /// Coverage counters: how often each situation of interest, such as a snapshot installation,
-    /// occurred.
-    pub sometimes: BTreeMap<Cow<'static, str>, u64>,
-    /// Total virtual time, in nanoseconds.
-    pub virtual_ns: u64,
-    /// Number of simulated events.
-    pub events: u64,
-}
-
-impl Coverage {
-    fn of(seed: &CheckedRun) -> Self {
-        let results = &seed.judged.results;
+impl CheckedRun {
+    /// Returns what this run has tested.
+    pub fn coverage(&self) -> Coverage {
+        let results = &self.judged.results;
         let [operations, ok, fail, info] = results.totals().map(|count| count as u64);
         let is = |word: VerdictKind| u64::from(results.verdict == word);
         let mut faults: BTreeMap<String, (u64, u64)> = BTreeMap::new();
@@ -83,7 +37,7 @@ impl Coverage {
         let is_unclaimed_violation =
             |row: &&Row| !row.given && row.verdict == guarantees::Status::Violated;
         let unclaimed = results.guarantees.iter().filter(is_unclaimed_violation);
-        let sightings = seed.recorded.sightings.iter();
+        let sightings = self.recorded.sightings.iter();
         Coverage {
             not_guaranteed: unclaimed.map(|row| (row.guarantee.clone(), 1)).collect(),
             seeds: 1,
@@ -97,40 +51,12 @@ impl Coverage {
             info,
             overlapping: results.coverage.overlapping as u64,
             faults,
-            traffic: seed.recorded.traffic,
-            fault_stats: seed.recorded.fault_stats,
+            traffic: self.recorded.traffic,
+            fault_stats: self.recorded.fault_stats,
             sometimes: sightings.map(|(name, count)| (Cow::from(*name), *count)).collect(),
-            virtual_ns: seed.recorded.virtual_ns,
-            events: seed.recorded.simulated,
+            virtual_ns: self.recorded.virtual_ns,
+            events: self.recorded.simulated,
         }
-    }
-
-    /// Adds the counts of `other` to `self`.
-    pub fn add(&mut self, other: Coverage) {
-        self.seeds += other.seeds;
-        self.valid += other.valid;
-        self.violations += other.violations;
-        self.unknown += other.unknown;
-        self.untested += other.untested;
-        for (guarantee, seeds) in other.not_guaranteed {
-            *self.not_guaranteed.entry(guarantee).or_default() += seeds;
-        }
-        self.operations += other.operations;
-        self.ok += other.ok;
-        self.fail += other.fail;
-        self.info += other.info;
-        self.overlapping += other.overlapping;
-        for (kind, (injected, effective)) in other.faults {
-            let sum = self.faults.entry(kind).or_default();
-            *sum = (sum.0 + injected, sum.1 + effective);
-        }
-        self.traffic.add(other.traffic);
-        self.fault_stats.add(other.fault_stats);
-        for (name, count) in other.sometimes {
-            *self.sometimes.entry(name).or_default() += count;
-        }
-        self.virtual_ns += other.virtual_ns;
-        self.events += other.events;
     }
 }
 
@@ -152,7 +78,7 @@ impl Exploration {
     /// Adds a run, identified by `number`: its seed, or its position in a search.
     fn add(&mut self, number: u64, run: CheckedRun) {
         let results = &run.judged.results;
-        self.coverage.add(Coverage::of(&run));
+        self.coverage.add(&run.coverage());
         match results.verdict {
             VerdictKind::Unknown if results.untested => {}
             VerdictKind::Unknown => self.unknown.push((number, results.why.clone())),
@@ -166,14 +92,14 @@ impl Exploration {
 
     /// Adds the results of later seeds.
     fn append(&mut self, later: Exploration) {
-        self.coverage.add(later.coverage);
+        self.coverage.add(&later.coverage);
         self.violations.extend(later.violations);
         self.unknown.extend(later.unknown);
         self.first = self.first.take().or(later.first);
     }
 }
 
-/// Options for [`explore`].
+/// Options for [`explore_system`].
 #[derive(Clone, Copy, Debug)]
 pub struct ExploreOptions<'a> {
     /// Number of threads that run seeds.
@@ -186,70 +112,18 @@ pub struct ExploreOptions<'a> {
     pub done: &'a AtomicU64,
 }
 
-/// Runs `seeds` against a built-in store and combines the results.
+
+/// Runs `seeds` against `system` and combines the results.
 ///
 /// # Errors
 /// If a seed cannot be simulated or checked, which indicates a bug. Returns the error of the lowest
 /// such seed.
-pub fn explore(
-    settings: &Settings,
-    seeds: RangeInclusive<u64>,
-    options: ExploreOptions<'_>,
-) -> Result<Exploration, SeedError> {
-    explore_system(&Stores, settings, seeds, options)
-}
-
-/// Like [`explore`], but for any system.
-///
-/// # Errors
-/// See [`explore`].
 pub fn explore_system(
     system: &dyn Simulated,
     settings: &Settings,
     seeds: RangeInclusive<u64>,
     options: ExploreOptions<'_>,
 ) -> Result<Exploration, SeedError> {
-    explore_into(system, settings, seeds, options, None)
-}
-
-/// Like [`explore`], but also finds the kinds of violation, their associations and the warnings.
-///
-/// # Errors
-/// See [`explore`].
-pub fn explore_and_survey(
-    settings: &Settings,
-    seeds: RangeInclusive<u64>,
-    options: ExploreOptions<'_>,
-) -> Result<(Exploration, Survey), SeedError> {
-    let mut survey = Survey::default();
-    let exploration = explore_into(&Stores, settings, seeds, options, Some(&mut survey))?;
-    survey.finish();
-    Ok((exploration, survey))
-}
-
-/// Describes `run` for a survey. All seeds form one cell, and the evidence has the settings and the
-/// workload that each seed chose.
-fn surveyed_line(run: &CheckedRun) -> Line {
-    let results = &run.judged.results;
-    let workload = results.plan.workload.name.to_owned();
-    let cell = Cell { store: String::new(), bug: None, workload, faults: String::new() };
-    let (mut record, mut evidence) =
-        (Record::of(&cell, results), run.evidence(&Times::default(), None));
-    if let Some(breach) = &run.recorded.breach {
-        let signature = record.kind.insert(Signature::invariant(breach.invariant));
-        evidence.add_invariant(signature, &record.why);
-    }
-    Line { record, evidence: Some(evidence) }
-}
-
-fn explore_into(
-    system: &dyn Simulated,
-    settings: &Settings,
-    seeds: RangeInclusive<u64>,
-    options: ExploreOptions<'_>,
-    mut survey: Option<&mut Survey>,
-) -> Result<Exploration, SeedError> {
-    let is_surveyed = survey.is_some();
     // Seeds start in order, so when one ends the exploration, all lower seeds have already started.
     let has_ended = AtomicBool::new(false);
     let stop = || options.stop.load(Ordering::Relaxed) || has_ended.load(Ordering::Relaxed);
@@ -257,27 +131,20 @@ fn explore_into(
     let lowest_violation = AtomicU64::new(u64::MAX);
     let explore_seed = |seed| {
         let result = run_system_seed(system, settings, seed, RecordOptions::NOTHING).map(|run| {
-            let line = is_surveyed.then(|| surveyed_line(&run));
             let mut partial = Exploration::default();
             partial.add(seed, run);
             // A result may stay in memory until earlier seeds finish. Keep the whole run only if it
             // may be the violation with the lowest seed.
             partial.first.take_if(|_| lowest_violation.fetch_min(seed, Ordering::Relaxed) < seed);
-            (partial, line)
+            partial
         });
         options.done.fetch_add(1, Ordering::Relaxed);
-        has_ended.fetch_or(
-            result.as_ref().map_or(true, |(partial, _)| is_last(partial)),
-            Ordering::Relaxed,
-        );
+        has_ended.fetch_or(result.as_ref().map_or(true, is_last), Ordering::Relaxed);
         result
     };
     let mut sum = Exploration::default();
     let outcome = pool::ordered(options.jobs, seeds, stop, explore_seed, |result| match result {
-        Ok((partial, line)) => {
-            if let (Some(survey), Some(line)) = (survey.as_deref_mut(), line) {
-                survey.add(line);
-            }
+        Ok(partial) => {
             sum.append(partial);
             if is_last(&sum) { Break(Ok(())) } else { Continue(()) }
         }
@@ -297,7 +164,7 @@ mod tests {
     use crate::output::recorded::{RecordOptions, Recorded};
     use crate::scenario::Scenario;
     use crate::scenario::settings::Settings;
-    use crate::system::SimError;
+    use crate::system::{SimError, Stores};
     use crate::verdict::check::run_system_seed;
 
     /// The built-in stores, except that simulating fails for the given seed and all higher ones.

@@ -30,7 +30,7 @@ use super::verdict::CheckedRun;
 use crate::output::recorded::RecordOptions;
 use crate::scenario::Scenario;
 use crate::scenario::settings::Settings;
-use crate::search::explore::{Exploration, ExploreOptions, explore, explore_system};
+use crate::search::explore::{Exploration, ExploreOptions, explore_system};
 use crate::search::shrink::{Size, Symptom, shrink};
 use crate::system::{Simulated, Stores, Subject};
 use crate::verdict::check::{run_scenario, run_seed};
@@ -76,7 +76,7 @@ fn history(run: &CheckedRun) -> Vec<u8> {
 fn explore_seeds(settings: &Settings, seeds: u64, jobs: usize, keep_going: bool) -> Exploration {
     let (stop, done) = (AtomicBool::new(false), AtomicU64::new(0));
     let options = ExploreOptions { jobs, keep_going, stop: &stop, done: &done };
-    explore(settings, 1..=seeds, options).expect("every seed can be run")
+    explore_system(&Stores, settings, 1..=seeds, options).expect("every seed can be run")
 }
 
 #[test]

@@ -4,6 +4,7 @@ use rashomon_checker::VerdictKind;
 use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 use rashomon_checker::internal::verdict::outcomes::Outcomes;
 use rashomon_harness::internal::judge::check::{Scope, judge_events};
+use rashomon_harness::internal::judge::signature::Signature;
 use rashomon_harness::internal::notes::note::{Note, NoteKind};
 use rashomon_harness::internal::plan::streams::{Stream, stream};
 use rashomon_harness::internal::results::cause::Cause;
@@ -12,7 +13,6 @@ use rashomon_harness::internal::workload::script::Script;
 use rashomon_harness::plan::Plan;
 
 use super::{CheckedRun, SeedError};
-use crate::output::labels;
 use crate::output::recorded::{RecordOptions, Recorded};
 use crate::scenario::Scenario;
 use crate::scenario::settings::Settings;
@@ -124,7 +124,8 @@ fn check_against_plan(
         results.waive(FindingKind::NoWrites);
     }
     if let Some(violation) = &recorded.breach {
-        let mut message = format!("{}: {}", labels::invariant(violation.invariant), violation.what);
+        let mut message =
+            format!("{}: {}", Signature::invariant_label(violation.invariant), violation.what);
         if let Some(cause) = &mut results.cause {
             cause.add_invariant_violation(&message, &[]);
         }

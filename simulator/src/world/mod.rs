@@ -14,7 +14,6 @@ mod disk;
 mod event;
 pub(crate) mod event_log;
 mod event_queue;
-pub(crate) mod fault_stats;
 mod invariants;
 pub(crate) mod messages;
 pub(crate) mod network;
@@ -24,6 +23,7 @@ pub(crate) mod outputs;
 pub(crate) mod panic_guard;
 pub(crate) mod random_faults;
 
+use rashomon_search::triage::coverage::{FaultStats, Traffic};
 use std::collections::VecDeque;
 
 use rand::RngExt;
@@ -51,10 +51,9 @@ use crashes::Crash;
 use disk::Disk;
 use event::Event;
 use event_queue::{EventQueue, SlotIndex};
-use fault_stats::FaultStats;
 use invariants::ReadStage;
 use messages::MessageRecorder;
-use network::{Delivery, Network, Packet, Traffic};
+use network::{Delivery, Network, Packet};
 use node_faults::ScheduledFaults;
 use observers::ObserverOptions;
 use outputs::{Response, WorldEvent};

@@ -124,7 +124,9 @@ fn build_job(
         let name = Some(store.to_string()).filter(|name| name.contains(':'));
         let store = name.map_or(Ok(store.clone()), |name| name.parse())?;
         let settings = options.search(&store, faults)?;
-        (settings.command(0), faults.to_owned(), JobKind::Sim(Box::new(Simulated(settings))))
+        let command = settings.command(0);
+        let job = Simulated { settings, records_coverage: false };
+        (command, faults.to_owned(), JobKind::Sim(Box::new(job)))
     } else {
         let request = options.request(store)?;
         let plan = build_live_run_plan(&*store.0, &request, 0)?;

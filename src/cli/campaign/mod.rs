@@ -20,6 +20,7 @@ use rashomon_campaign::internal::runner::stored::Stored;
 use rashomon_checker::internal::common::text::quote;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_nemesis::internal::language::duration::parse_duration;
+use rashomon_report::internal::summary::SummaryView;
 use rashomon_report::internal::summary::campaign as report;
 use rashomon_report::internal::summary::page::Stage;
 use rashomon_search::campaign::log::{Loaded, LogError};
@@ -28,6 +29,7 @@ use rashomon_search::campaign::summary::Summary;
 use rashomon_search::triage::evidence::Line;
 use rashomon_search::triage::known::KnownIssues;
 use rashomon_search::triage::record::Ending;
+use serde::Serialize;
 
 use super::hunt::output::HuntOutput;
 use super::run_options::RunOptions;
@@ -198,24 +200,61 @@ fn run_campaign(
 ) -> Result<Exit, Failure> {
     let directory =
         prepare_output_directory(arguments.out.as_deref(), Path::new("runs"), "campaign")?;
-    let shard = settings.shard;
-    let campaign = Campaign::open(settings, &directory)?;
-    campaign.earlier_runs.reuse_notes(shard).iter().for_each(|note| print_stderr!("{note}"));
+    let options = &arguments.summary_options;
+    let Executed { summary, stored, place, failure } =
+        execute(settings, Some(&directory), baseline)?;
+    // Print the summary even if it could not be saved.
+    let exit = options.print(summary, baseline, &stored, place);
+    if failure.is_none() {
+        options.note_missed_bugs(&arguments.options.bug, &stored);
+    }
+    Ok(failure.map_or(exit, |failure| failure.worst(exit)))
+}
+
+/// A campaign whose runs have ended.
+pub(super) struct Executed<'a> {
+    pub(super) summary: Summary,
+    pub(super) stored: Stored,
+    pub(super) place: Place<'a>,
+    /// The exit code for a signal that has stopped the campaign, or for a file that was not saved.
+    pub(super) failure: Option<Exit>,
+}
+
+/// Runs a campaign and shows its progress. With a `directory`, saves its runs and its page there.
+pub(super) fn execute<'a>(
+    settings: &CampaignSettings,
+    directory: Option<&'a Path>,
+    baseline: Option<&Summary>,
+) -> Result<Executed<'a>, Failure> {
+    let campaign = match directory {
+        Some(directory) => Campaign::open(settings, directory)?,
+        None => Campaign::unsaved(settings),
+    };
+    campaign.reuse_notes().iter().for_each(|note| print_stderr!("{note}"));
     let runtime = InterruptibleRuntime::start()?;
-    let progress = Progress::begin(&settings.plan, shard, &directory);
+    let progress = Progress::begin(&settings.plan, settings.shard, directory);
     let CampaignResult { stored, summary, stage, saved, .. } =
         campaign.run(runtime.environment(&progress))?;
     let signal = runtime.signal_exit_code().filter(|_| stage == Stage::Interrupted);
+    let Some(directory) = directory else {
+        let place = Place { directory: Path::new(""), has_all_runs: false, page: None };
+        return Ok(Executed { summary, stored, place, failure: signal });
+    };
+
     // A shard has only some of the results, so the index page of a sharded campaign is written by
     // `rashomon merge`.
-    let wider = with_earlier_violations(&stored, &directory, settings.known.clone());
+    let has_all_runs = settings.shard == Shard::WHOLE;
+    let wider = with_earlier_violations(&stored, directory, settings.known.clone());
     let (on_page, its_runs) = wider.as_ref().map_or((&summary, &stored), |(all, runs)| (all, runs));
-    let write_page = || pages::write_index(&directory, on_page, baseline, its_runs, stage);
-    let page = (shard == Shard::WHOLE).then(write_page).flatten();
+    let write_page = || pages::write_index(directory, on_page, baseline, its_runs, stage);
+    let page = has_all_runs.then(write_page).flatten();
+    let mut failure = signal;
     if let Err(error) = &saved {
         print_error(&**error, None);
+        failure =
+            Some(signal.map_or(Exit::Infrastructure, |exit| exit.worst(Exit::Infrastructure)));
     }
-    if signal.is_some() || saved.is_err() {
+    if failure.is_some() {
         print_stderr!("to resume, repeat the command with --out {}", quote(directory.display()));
     }
     if on_page.verdict != summary.verdict {
@@ -226,23 +265,7 @@ fn run_campaign(
             quote(directory.display()),
         );
     }
-    // Print the summary even if it could not be saved.
-    let place = Place { directory: &directory, has_all_runs: shard == Shard::WHOLE, page };
-    let mut exit = arguments.summary_options.print(summary, baseline, &stored, place);
-    if signal.is_none() && !arguments.summary_options.known.is_given() {
-        for bug in &arguments.options.bug {
-            let runs =
-                stored.runs().into_iter().filter(|run| run.record.cell.bug.as_ref() == Some(bug));
-            let worst = runs.map(|run| Exit::from(run.record.ending)).reduce(Exit::worst);
-            worst
-                .into_iter()
-                .for_each(|exit| super::zoo::note_if_missed(std::slice::from_ref(bug), exit));
-        }
-    }
-    if saved.is_err() {
-        exit = exit.worst(Exit::Infrastructure);
-    }
-    Ok(signal.map_or(exit, |signal| signal.worst(exit)))
+    Ok(Executed { summary, stored, place: Place { directory, has_all_runs, page }, failure })
 }
 
 /// Returns the summary and the runs of all of `directory`, if runs outside the plan of `stored` have
@@ -277,6 +300,11 @@ impl SummaryOptions {
         self.against.is_none() && self.junit.is_none() && !self.markdown && !self.known.is_given()
     }
 
+    /// Returns whether a JUnit report is requested.
+    pub(super) fn has_junit(&self) -> bool {
+        self.junit.is_some()
+    }
+
     pub(super) fn is_json(&self) -> bool {
         self.json
     }
@@ -309,28 +337,51 @@ impl SummaryOptions {
         place: Place<'_>,
     ) -> Exit {
         let summary = baseline.into_iter().fold(summary, Summary::against);
-        let mut view = rashomon_report::internal::summary::campaign::view::view(
-            &summary,
-            Some(&place.directory.display().to_string()),
-        );
+        self.output(&self.view(&summary, stored, place), &summary, stored)
+    }
+
+    /// Returns the view of `summary`, and saves its entries for a file of known issues.
+    pub(super) fn view(&self, summary: &Summary, stored: &Stored, place: Place<'_>) -> SummaryView {
+        let mut view = report::view::view(summary, Some(&place.directory.display().to_string()));
         stored.note_earlier_plans(&mut view);
         view.remove_dead_links(place.directory);
         view.page_path = place.page;
         if place.has_all_runs {
             output::save_entries(&mut view, place.directory, &self.known);
         }
-        output::print_view(&view, self.json || self.markdown);
+        view
+    }
+
+    /// Outputs `view` in every requested format, with `json` for `--json`. Returns the exit code.
+    pub(super) fn output(
+        &self,
+        view: &SummaryView,
+        json: &impl Serialize,
+        stored: &Stored,
+    ) -> Exit {
+        output::print_view(view, self.json || self.markdown);
         if self.json {
-            print_json(&summary);
+            print_json(json);
         } else if self.markdown {
             print(view.markdown(look().detail));
         }
-        let verdict = summary.verdict;
-        Exit::from(verdict).worst(write_junit(
-            self.junit.as_deref(),
-            &stored.runs(),
-            verdict,
-            &view.sentence,
-        ))
+        let written =
+            write_junit(self.junit.as_deref(), &stored.runs(), view.verdict, &view.sentence);
+        Exit::from(view.verdict).worst(written)
+    }
+
+    /// Prints the command that catches each of the planted `bugs` that no run in `stored` has shown.
+    pub(super) fn note_missed_bugs(&self, bugs: &[String], stored: &Stored) {
+        // The bug may have been caught and waived.
+        if self.known.is_given() {
+            return;
+        }
+        for bug in bugs {
+            let runs =
+                stored.runs().into_iter().filter(|run| run.record.cell.bug.as_ref() == Some(bug));
+            if let Some(worst) = runs.map(|run| Exit::from(run.record.ending)).reduce(Exit::worst) {
+                super::zoo::note_if_missed(std::slice::from_ref(bug), worst);
+            }
+        }
     }
 }

@@ -37,7 +37,7 @@ struct ProgressState {
 
 impl Progress {
     /// Prints the campaign's header line and starts the display.
-    pub(super) fn begin(plan: &Plan, shard: Shard, directory: &Path) -> Self {
+    pub(super) fn begin(plan: &Plan, shard: Shard, directory: Option<&Path>) -> Self {
         let planned = plan.runs_in(shard);
         let part = if shard == Shard::WHOLE { String::new() } else { format!(", shard {shard}") };
         let seeds = match plan.first == plan.last {
@@ -45,7 +45,8 @@ impl Progress {
             false => format!("seeds {}..{}", plan.first, plan.last),
         };
         let runs = many(planned as usize, &format!("{} run", plan.manner.as_str()));
-        status!("{runs}{part}, {seeds}, in {}", directory.display());
+        let place = directory.map(|path| format!(", in {}", path.display())).unwrap_or_default();
+        status!("{runs}{part}, {seeds}{place}");
         let bar = progress_bar(planned, "{msg}\n{elapsed:>4} {wide_bar} {pos}/{len}, {eta}");
         bar.enable_steady_tick(Duration::from_millis(500));
         let row =

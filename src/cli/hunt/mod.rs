@@ -236,8 +236,8 @@ fn run_hunt(arguments: &HuntArguments, stores: Stores, space: Space) -> Result<E
         CampaignExecutor::new(&directory, &jobs, limits, KnownIssues::default(), environment);
     let earlier = Loaded::lines(&directory)?;
     let page = RunningPage { directory: &directory, plan: &plan, shard, known: &known };
-    let ShardRuns { lines, written } =
-        page.rewrite_during(|| executor.run_shard(&plan, shard, log, earlier));
+    let ShardRuns { lines, written, .. } =
+        page.rewrite_during(|| executor.run_shard(&plan, shard, Some(log), earlier));
     let signal = runtime.signal_exit_code();
     let stage = pages::last_stage(signal.is_some() || written.is_err());
     let [Job { work: JobKind::Hunt(hunter), .. }] = &jobs else {

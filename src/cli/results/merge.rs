@@ -58,8 +58,8 @@ fn merge_shards(arguments: &MergeArguments) -> Result<Exit, Failure> {
         (seeds, keys) => (seeds?, keys?),
     };
     let found = [
-        (campaign.is_some(), "`campaign` or `hunt`"),
-        (seeds.is_some(), "`sim --shard`"),
+        (campaign.is_some(), "`campaign`, `hunt` or `sim`"),
+        (seeds.is_some(), "`sim` in the files seeds-*.json"),
         (keys.is_some(), "`check --shard`"),
     ];
     for (_, command) in found.iter().filter(|(is_found, _)| *is_found).skip(1) {
@@ -224,7 +224,7 @@ fn searched(directory: &Path) -> Vec<PathBuf> {
     let mut paths: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
     let is_parent = !Loaded::is_in(directory);
     paths.retain(|path| is_parent && path.is_dir() && !path.is_symlink());
-    paths.retain(|path| !ShardedSeeds::is_whole_result(path));
+    paths.retain(|path| !sim::seed_range::is_unsharded_range(path));
     paths.sort();
     paths.insert(0, directory.to_owned());
     paths

@@ -1,6 +1,6 @@
-//! Merges the results of shards, and writes the result files of `sim --shard` and `check --shard`.
+//! Merges the results of shards, and writes the result files of `check --shard`.
 //!
-//! A shard of those two commands writes one file when it finishes, and starts again from the
+//! A shard of that command writes one file when it finishes, and starts again from the
 //! beginning if it is interrupted. Campaigns can be resumed, so they use a log instead.
 
 use std::path::{Path, PathBuf};

@@ -1,36 +1,31 @@
 //! `rashomon sim`: simulates a range of seeds, or replays one seed or scenario.
 
-mod progress;
+pub(crate) mod seed_range;
+mod seed_results;
 mod settings;
 pub(crate) mod shards;
 pub(crate) mod shrink;
-mod summary;
 
 use std::fs;
 use std::io;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64};
-use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
-use clap::Args;
+use clap::{Arg, Args};
 use rashomon_campaign::internal::options::parse_seeds;
 use rashomon_campaign::internal::output::OutputKind;
-use rashomon_checker::VerdictKind;
 use rashomon_checker::internal::common::text::quote;
-use rashomon_harness::internal::events::fault_log::SEQUENCE;
+use rashomon_harness::internal::judge::signature::Signature;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_report::internal::document::look::Detail;
+use rashomon_report::internal::document::terminal::to_plain_text;
+use rashomon_report::internal::document::{Block, Row};
 use rashomon_report::internal::run::terminal::run_summary::format_run;
 use rashomon_search::campaign::plan::Shard;
 use rashomon_search::comparison::measured_run::MeasuredRun;
-use rashomon_simulator::explore::ExploreOptions;
-use rashomon_simulator::internal::output::labels;
 use rashomon_simulator::internal::output::recorded::RecordOptions;
 use rashomon_simulator::internal::scenario::file::ScenarioFile;
-use rashomon_simulator::internal::search::explore::explore_and_survey;
 use rashomon_simulator::internal::search::replay::{Search, Stored};
 use rashomon_simulator::internal::system::Stores;
 use rashomon_simulator::internal::verdict::check::run_scenario;
@@ -38,17 +33,18 @@ use rashomon_simulator::verdict::{CheckedRun, SeedError};
 use rashomon_simulator::{Scenario, Settings, Simulated};
 use rashomon_stores::replica::NodeId;
 
+use super::campaign::SummaryOptions;
 use super::run_options::ids_of;
-use super::shared::signals::Signals;
 use super::{fail, look, print, print_error, print_results};
 use crate::exit::Exit;
-use progress::Progress;
 use settings::SettingsArguments;
-use shards::ShardedSeeds;
-use summary::Summary;
 
 /// Run a built-in store in the deterministic simulator, once per seed
 #[derive(Clone, Debug, Args)]
+#[allow(clippy::duplicated_attributes, reason = "one function changes several arguments")]
+#[command(mut_arg("against", for_seed_range), mut_arg("known", for_seed_range))]
+#[command(mut_arg("markdown", for_seed_range), mut_arg("junit", for_seed_range))]
+#[command(mut_arg("json", |flag| flag.help("Print the results as JSON on standard output")))]
 pub(super) struct SimArguments {
     #[command(flatten)]
     settings: SettingsArguments,
@@ -74,16 +70,20 @@ pub(super) struct SimArguments {
     /// name ends in .jsonl. Requires --seed or --scenario. See `rashomon trace`
     #[arg(long, value_name = "DIR|FILE", help_heading = "Output")]
     trace_nodes: Option<PathBuf>,
-    /// Save the first violating run (or the only run) in this directory, with a report. Seeds without
-    /// a violation save their summary, for `rashomon report`
+    /// Save the first violating run (or the only run) in this directory, with a report. A range of seeds
+    /// also gets a subdirectory with its log and its page. Name that subdirectory to resume
     #[arg(long, value_name = "DIR", help_heading = "Output")]
     out: Option<PathBuf>,
-    /// Print the results as JSON on standard output
-    #[arg(long, help_heading = "Output")]
-    json: bool,
+    #[command(flatten)]
+    summary_options: SummaryOptions,
     /// The stored run to repeat, if the command is `rashomon again`.
     #[arg(skip)]
     again: Option<RepeatedRun>,
+}
+
+/// Makes `option` an error for a single run.
+fn for_seed_range(option: Arg) -> Arg {
+    option.conflicts_with_all(["seed", "scenario"])
 }
 
 /// The stored run that `rashomon again` repeats.
@@ -120,15 +120,15 @@ pub(super) fn run(arguments: &SimArguments) -> Exit {
         Ok(task) => task,
         Err(error) => return fail(Exit::Usage, &*error),
     };
-    let outcome = match task {
+    match task {
         SimulationRequest::One(scenario, command, stored) => {
-            run_single_scenario(*scenario, command, &stored, arguments)
+            let outcome = run_single_scenario(*scenario, command, &stored, arguments);
+            let exit = outcome.unwrap_or_else(|error| fail(Exit::Bug, &*error));
+            super::zoo::note_if_missed(&arguments.settings.options.bug, exit);
+            exit
         }
-        SimulationRequest::Many(settings) => run_seed_range(&settings, arguments),
-    };
-    let exit = outcome.unwrap_or_else(|error| fail(Exit::Bug, &*error));
-    super::zoo::note_if_missed(&arguments.settings.options.bug, exit);
-    exit
+        SimulationRequest::Many(settings) => seed_range::run(&settings, arguments),
+    }
 }
 
 /// Replays a stored simulated run from its `scenario` file.
@@ -192,11 +192,6 @@ fn read_scenario(path: &Path) -> Result<ScenarioFile, Box<dyn std::error::Error>
     Ok(file)
 }
 
-/// Returns the number of CPUs, which is the default number of threads.
-fn cpus() -> usize {
-    thread::available_parallelism().map_or(1, usize::from)
-}
-
 type CommandResult = Result<Exit, Box<dyn std::error::Error>>;
 
 fn run_single_scenario(
@@ -240,16 +235,38 @@ fn run_single_scenario(
         is_new,
     ));
     let results = &run.judged.results;
-    if arguments.json {
+    if arguments.summary_options.is_json() {
         print_results(results);
     } else {
         if look().detail == Detail::Verbose {
-            print(format!("\n{}", summary::describe_scenario(&run.scenario)));
+            print(format!("\n{}", describe_scenario(&run.scenario)));
         }
         print(format_run(results, &look()));
     }
     print_speed(run.recorded.virtual_ns, run.recorded.simulated, elapsed);
     Ok(exit)
+}
+
+/// Describes `scenario` in a few lines.
+fn describe_scenario(scenario: &Scenario) -> String {
+    let Scenario { seed, nodes, environment, store, workload, sessionless, .. } = scenario;
+    let operations = &scenario.operations;
+    let values = format!("{:?}", scenario.values).to_lowercase();
+    let limits = if scenario.small_limits { "small" } else { "default" };
+    let size = format!(
+        "seed {seed}: {} operations by {} clients on {nodes} nodes, {} fault steps",
+        operations.operations().len(),
+        operations.clients(),
+        scenario.schedule.steps().len(),
+    );
+    let clients = format!("{workload}; values: {values}; {sessionless} clients without a session");
+    to_plain_text(&[Block::rows([
+        Row::text("scenario", size),
+        Row::text("store", format!("{store} with {limits} limits")),
+        Row::text("clients", clients),
+        Row::text("conditions", environment.to_string()),
+        Row::lines("fault mix", scenario.mixture.as_ref().map(ToString::to_string)),
+    ])])
 }
 
 /// Reports how `run` differs from the stored run. If the stored violation is gone, searches other
@@ -269,7 +286,7 @@ fn compare_with_stored(stored: &Stored, run: &mut CheckedRun) -> Result<(), Seed
             // severe finding, which may be a different one.
             let found = run.recorded.breach.as_ref().filter(|it| it.invariant == violation);
             let details = found.map_or(String::new(), |it| format!(": {}", it.what));
-            let violation = labels::invariant(&violation);
+            let violation = Signature::invariant_label(&violation);
             print_stderr!(
                 "note: the stored violation ({violation}) no longer occurs with the original seed; the same scenario shows it with seed {}{details}",
                 run.seed
@@ -280,61 +297,6 @@ fn compare_with_stored(stored: &Stored, run: &mut CheckedRun) -> Result<(), Seed
         ),
     }
     Ok(())
-}
-
-fn run_seed_range(settings: &Settings, arguments: &SimArguments) -> CommandResult {
-    let started = Instant::now();
-    let (stop, done) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
-    let signals = Signals::listen_on_thread(stop.clone())?;
-    let options = ExploreOptions {
-        jobs: arguments.jobs.map_or_else(cpus, usize::from),
-        keep_going: arguments.keep_going,
-        stop: &stop,
-        done: &done,
-    };
-    let range = arguments.settings.options.plan.seed_range().unwrap_or(1..=100);
-    let all = ShardedSeeds::of(settings, &range);
-    let seeds = match arguments.shard {
-        Some(shard) => all.of_shard(shard),
-        None => Some(range),
-    };
-    let Some(seeds) = seeds else {
-        print_stderr!("this shard is empty: there are fewer seeds than shards");
-        return Ok(Exit::Valid);
-    };
-    let planned = (seeds.end() - seeds.start()).saturating_add(1);
-    let progress = Progress::begin(&seeds, done.clone());
-    let own_parent = arguments.out.as_deref().filter(|_| arguments.shard.is_none());
-    let explored = as_latest(own_parent, || explore_and_survey(settings, seeds, options));
-    progress.end();
-    let (mut exploration, survey) = explored?;
-    if settings.has_walk() {
-        // A walk has more steps than a run needs, so it is never expected to finish.
-        exploration.coverage.faults.remove(SEQUENCE);
-    }
-    let elapsed = started.elapsed();
-    let out = arguments.out.as_deref();
-    let saved = exploration.first.as_mut().map_or(Exit::Valid, |first| save_run(first, out, false));
-    let mut summary = Summary::of(exploration, survey);
-    let incomplete = signals.exit().and_then(|_| summary.interruption(planned));
-    if incomplete.is_some() {
-        summary.verdict = summary.verdict.worst(VerdictKind::Unknown);
-    }
-    print_speed(summary.coverage.virtual_ns, summary.coverage.events, elapsed);
-    summary::print_summary(&summary, incomplete.as_deref(), arguments.json);
-    let mut exit = saved.worst(summary.verdict.into());
-    let written = match (arguments.shard, out, signals.exit()) {
-        (Some(shard), Some(out), None) => all.write_result(out, shard, &summary),
-        (None, Some(out), _) if summary.coverage.violations == 0 => {
-            all.write_whole_result(out, &summary)
-        }
-        _ => Ok(()),
-    };
-    if let Err(error) = written {
-        print_error(&*error, None);
-        exit = exit.worst(Exit::Infrastructure);
-    }
-    Ok(signals.exit().map_or(exit, |signal| signal.worst(exit)))
 }
 
 /// Calls `simulate`, while the link `latest` in `out` names an empty directory. If the command is killed

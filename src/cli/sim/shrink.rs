@@ -1,33 +1,33 @@
 //! `rashomon shrink`: minimises a simulated scenario while preserving its violation.
 
-use std::ops::RangeInclusive;
+use rashomon_search::triage::record::Ending;
+use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use clap::Args;
 use rashomon_campaign::internal::output::{OutputKind, SHRUNK_SCENARIO_HEADER};
 use rashomon_campaign::internal::runner::Failure;
+use rashomon_campaign::internal::runner::campaign::CampaignSettings;
 use rashomon_checker::internal::common::text::quote;
 use rashomon_harness::internal::text::text_file;
 use rashomon_harness::results::Results;
 use rashomon_nemesis::internal::language::duration::parse_duration;
 use rashomon_report::internal::run::terminal::proof::counterexample_in;
-use rashomon_simulator::explore::ExploreOptions;
+use rashomon_simulator::Scenario;
 use rashomon_simulator::internal::scenario::file::ScenarioFile;
 use rashomon_simulator::internal::scenario::tuning::Tuning;
-use rashomon_simulator::internal::search::explore::explore;
 use rashomon_simulator::internal::search::shrink::shrink_until;
 use rashomon_simulator::internal::system::Stores;
 use rashomon_simulator::shrink::{Shrunk, Size};
-use rashomon_simulator::{Scenario, Settings};
 use serde::Serialize;
 
-use super::progress::Progress;
+use super::read_scenario;
+use super::seed_results::SCHEMA;
 use super::settings::SettingsArguments;
-use super::summary::SCHEMA;
-use super::{cpus, read_scenario};
+use crate::cli::campaign::{Executed, execute};
 use crate::cli::run_options::ids_of;
 use crate::cli::shared::signals::Signals;
 use crate::cli::{fail, hunt, print, print_results};
@@ -86,15 +86,15 @@ pub(in crate::cli) fn run(arguments: &ShrinkArguments) -> Exit {
     if let Some(refusal) = arguments.out.as_deref().and_then(|out| arguments.overwrite_error(out)) {
         return fail(Exit::Usage, &*Failure::from(refusal));
     }
+    let scenario = match scenario_to_shrink(arguments) {
+        Ok(ControlFlow::Continue(scenario)) => scenario,
+        Ok(ControlFlow::Break(exit)) => return exit,
+        Err(error) => return fail(Exit::Usage, &*error),
+    };
     let stop = Arc::new(AtomicBool::new(false));
     let signals = match Signals::listen_on_thread(stop.clone()) {
         Ok(signals) => signals,
         Err(error) => return fail(Exit::Infrastructure, &error),
-    };
-    let scenario = match scenario_to_shrink(arguments, &stop) {
-        Ok(Some(scenario)) => scenario,
-        Ok(None) => return signals.exit().unwrap_or_else(report_nothing_to_shrink),
-        Err(error) => return fail(Exit::Usage, &*error),
     };
     let seed = scenario.seed;
     match shrink_until(&Stores, scenario, arguments.tries.max(1), &stop) {
@@ -114,33 +114,26 @@ fn report_nothing_to_shrink() -> Exit {
     Exit::Valid
 }
 
-/// Returns the scenario to shrink, or `None` if the search finds no violating seed.
-fn scenario_to_shrink(
-    arguments: &ShrinkArguments,
-    stop: &AtomicBool,
-) -> Fallible<Option<Scenario>> {
+/// Returns the scenario to shrink, or the exit code if the search finds no violating seed.
+fn scenario_to_shrink(arguments: &ShrinkArguments) -> Fallible<ControlFlow<Exit, Scenario>> {
     if let Some(file) = &arguments.scenario {
-        return read_scenario(file).map(|file| Some(file.scenario));
+        return Ok(ControlFlow::Continue(read_scenario(file)?.scenario));
     }
     let settings = arguments.settings.settings()?;
-    let options = &arguments.settings.options;
-    match options.plan.seed {
-        Some(seed) => Ok(Some(Scenario::generate(seed, &settings))),
-        None => find_violation(&settings, options.plan.seed_range().unwrap_or(1..=1000), stop),
+    let plan = &arguments.settings.options.plan;
+    if let Some(seed) = plan.seed {
+        return Ok(ControlFlow::Continue(Scenario::generate(seed, &settings)));
     }
-}
-
-fn find_violation(
-    settings: &Settings,
-    seeds: RangeInclusive<u64>,
-    stop: &AtomicBool,
-) -> Fallible<Option<Scenario>> {
-    let done = Arc::new(AtomicU64::new(0));
-    let options = ExploreOptions { jobs: cpus(), keep_going: false, stop, done: &done };
-    let progress = Progress::begin(&seeds, done.clone());
-    let explored = explore(settings, seeds, options);
-    progress.end();
-    Ok(explored?.first.map(|first| first.scenario))
+    let job = arguments.settings.job(&settings)?;
+    let search = CampaignSettings::for_search(job, plan.seed_range().unwrap_or(1..=1000), None)?;
+    let Executed { summary, failure, .. } = execute(&search, None, None)?;
+    Ok(match (summary.kinds.first(), failure) {
+        (_, Some(signal)) => ControlFlow::Break(signal),
+        (Some(kind), None) => ControlFlow::Continue(Scenario::generate(kind.first.seed, &settings)),
+        // The progress has shown the error.
+        (None, None) if summary.verdict == Ending::Bug => ControlFlow::Break(Exit::Bug),
+        (None, None) => ControlFlow::Break(report_nothing_to_shrink()),
+    })
 }
 
 /// Returns the default output file name, with a numeric suffix if that file must not be

@@ -14,7 +14,7 @@ use crate::comparison::format_interval;
 use crate::summary::entry::{Entry, REPORT_FILE};
 use crate::summary::fact::Fact;
 use crate::summary::outcomes::OutcomeGrid;
-use crate::summary::{Note, SummaryView, Topic, leftovers, tally};
+use crate::summary::{Note, SummaryView, Topic, coverage, leftovers, tally};
 
 /// Returns the summary of a campaign. The paths of reports start with the directory `place`, or
 /// else are relative to the campaign's directory.
@@ -28,7 +28,9 @@ pub fn view(summary: &Summary, place: Option<&str>) -> SummaryView {
     view.headline = headline(summary);
     view.sentence += &remarks(summary);
     view.outcomes = Some(OutcomeGrid::of(&summary.cells));
-    if summary.kinds.is_empty() {
+    if let Some(coverage) = &summary.tally.coverage {
+        view.tested = coverage::rows(coverage);
+    } else if summary.kinds.is_empty() {
         view.evidence = tally::evidence(&summary.tally.tested);
     }
     for (index, kind) in summary.kinds.iter().enumerate() {

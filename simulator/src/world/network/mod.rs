@@ -2,6 +2,7 @@
 
 mod links;
 
+use rashomon_search::triage::coverage::Traffic;
 use std::cell::RefCell;
 use std::fmt::Debug;
 use std::rc::Rc;
@@ -12,7 +13,7 @@ use rashomon_nemesis::{Grudge, LinkFault};
 use rashomon_stores::internal::observe::Envelope;
 use rashomon_stores::internal::replica::node_collections::NodeMap;
 use rashomon_stores::replica::NodeId;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
 use self::links::{LinkFaults, LinkOutcome};
 use crate::scenario::environment::Environment;
@@ -37,41 +38,6 @@ impl LatencyFactors {
         let draw =
             || if rng.random_bool(0.7) { 1 } else { rng.random_range(2..=max_factor).into() };
         *self.0.entry(from).get_or_insert_default().entry(to).get_or_insert_with(draw)
-    }
-}
-
-/// Network statistics of a run.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Traffic {
-    /// Number of messages sent between nodes.
-    pub sent: u64,
-    /// Number of messages delivered to a running node, including duplicates.
-    pub delivered: u64,
-    /// Number of messages lost at random.
-    pub lost: u64,
-    /// Number of messages that were duplicated.
-    pub duplicated: u64,
-    /// Number of messages that got a long random delay.
-    pub held: u64,
-    /// Number of messages lost to a partition or another scheduled link fault.
-    pub stopped: u64,
-    /// Number of messages that a faulty link queued until it healed.
-    pub waited: u64,
-    /// Number of messages delayed by a slow or rate-limited link.
-    pub slowed: u64,
-}
-
-impl Traffic {
-    /// Adds the counts of `other` to `self`.
-    pub(crate) fn add(&mut self, other: Traffic) {
-        self.sent += other.sent;
-        self.delivered += other.delivered;
-        self.lost += other.lost;
-        self.duplicated += other.duplicated;
-        self.held += other.held;
-        self.stopped += other.stopped;
-        self.waited += other.waited;
-        self.slowed += other.slowed;
     }
 }
 
