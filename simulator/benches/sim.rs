@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use rashomon_harness::system::Profile;
 use rashomon_simulator::internal::output::recorded::{RecordOptions, Recorded};
 use rashomon_simulator::internal::run::checkpoints::Checkpoints;
-use rashomon_simulator::internal::search::shrink::Symptom;
+use rashomon_simulator::internal::search::symptom::Symptom;
 use rashomon_simulator::internal::system::{SimError, Stores, StoresWithoutInvariants};
 use rashomon_simulator::internal::verdict::check::{run_seed, run_system_seed};
 use rashomon_simulator::shrink::shrink;

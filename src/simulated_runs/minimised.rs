@@ -11,12 +11,15 @@ use rashomon_harness::internal::text::text_file;
 use rashomon_search::campaign::minimised::MinimisedRun;
 use rashomon_simulator::internal::output::recorded::RecordOptions;
 use rashomon_simulator::internal::scenario::file::ScenarioFile;
-use rashomon_simulator::internal::search::shorten::shorten;
+use rashomon_simulator::internal::search::shrink::{self, Budget};
 use rashomon_simulator::internal::system::Stores;
 use rashomon_simulator::internal::verdict::check::run_scenario;
 use rashomon_simulator::{Scenario, Settings};
 
 use super::save_report;
+
+/// Maximum number of runs, which bounds the time of very short ones.
+const TRIES_MAX: usize = 5_000;
 
 pub(super) fn minimise(
     settings: &Settings,
@@ -25,15 +28,17 @@ pub(super) fn minimise(
     let record = &task.line.record;
     let evidence = task.line.evidence.as_ref()?;
     let scenario = Scenario::generate(record.seed, settings);
-    let short = shorten(&scenario, evidence, task.budget, task.is_stopped)?;
+    let budget =
+        Budget { tries: TRIES_MAX, work: task.budget, is_thorough: false, stop: task.is_stopped };
+    let short = shrink::minimise(&Stores, &scenario, evidence, budget)?;
     // An interrupted result would depend on timing, and a resumed campaign would keep it.
     if (task.is_stopped)() {
         return None;
     }
     let file = task.directory.join(DIRECTORY).join(format!("{}.toml", task.name));
     let violation = evidence.identifying_signature()?.clone();
-    let operations = short.scenario.operations.operations().len();
-    let mut run = run_scenario(&Stores, short.scenario, RecordOptions::NOTHING).ok()?;
+    let operations = short.run.scenario.operations.operations().len();
+    let mut run = run_scenario(&Stores, short.run.scenario.clone(), RecordOptions::NOTHING).ok()?;
     run.judged.results.reproduce = replay_command(&file);
     let described = describe(&run.judged.results, &record.cell, &violation);
     let nodes = Some(run.scenario.nodes).filter(|nodes| *nodes != scenario.nodes);
@@ -41,8 +46,8 @@ pub(super) fn minimise(
         cell: record.cell.clone(),
         seed: record.seed,
         violation,
-        steps: short.faults,
-        needs: short.kinds,
+        steps: short.faults(),
+        needs: short.fault_kinds(),
         operations,
         is_minimal: short.is_minimal,
         command: replay_command(&file),

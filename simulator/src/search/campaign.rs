@@ -33,12 +33,12 @@ pub fn simulate(settings: &Settings, seed: u64) -> Result<(CheckedRun, Evidence)
 impl CheckedRun {
     /// Returns the cost of the run, in simulated events. Unlike its CPU time, this is the same on
     /// every machine.
-    pub(super) fn work(&self) -> u64 {
+    pub(crate) fn work(&self) -> u64 {
         self.recorded.simulated + HISTORY_EVENT_WORK * self.recorded.events.len() as u64
     }
 
     /// Returns the evidence of the run, which had these `times`. Its measures need the `history`.
-    pub(super) fn evidence(&self, times: &Times, history: Option<&History>) -> Evidence {
+    pub(crate) fn evidence(&self, times: &Times, history: Option<&History>) -> Evidence {
         let results = &self.judged.results;
         let mut evidence = Evidence::of(results, history);
         let simulation =

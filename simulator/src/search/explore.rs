@@ -112,7 +112,6 @@ pub struct ExploreOptions<'a> {
     pub done: &'a AtomicU64,
 }
 
-
 /// Runs `seeds` against `system` and combines the results.
 ///
 /// # Errors

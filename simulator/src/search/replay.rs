@@ -20,7 +20,7 @@ use rashomon_harness::run::run_dir::RunDir;
 use crate::output::recorded::RecordOptions;
 use crate::scenario::Scenario;
 use crate::scenario::file::ScenarioFile;
-use crate::search::shrink::Symptom;
+use crate::search::symptom::Symptom;
 use crate::system::Simulated;
 use crate::verdict::check::run_scenario;
 use crate::verdict::write::write_history;

@@ -9,7 +9,7 @@ use rashomon::internal::zoo;
 use rashomon_simulator::Settings;
 use rashomon_simulator::internal::output::recorded::RecordOptions;
 use rashomon_simulator::internal::search::campaign::simulate;
-use rashomon_simulator::internal::search::shorten::shorten;
+use rashomon_simulator::internal::search::shrink::{Budget, minimise};
 use rashomon_simulator::internal::system::Stores;
 use rashomon_simulator::internal::verdict::check::{run_scenario, run_seed};
 use rashomon_stores::internal::catalogue::Store;
@@ -200,7 +200,9 @@ fn a_shortened_scenario_has_the_violation_and_no_more_steps_whenever_it_is_stopp
             }
             let work = 2 * evidence.simulated_work().unwrap();
             for is_stopped in [true, false] {
-                let short = shorten(&run.scenario, &evidence, work, &|| is_stopped).unwrap();
+                let budget =
+                    Budget { tries: 5_000, work, is_thorough: false, stop: &|| is_stopped };
+                let short = minimise(&Stores, &run.scenario, &evidence, budget).unwrap().run;
                 assert!(
                     short.scenario.schedule.lines().len() <= run.scenario.schedule.lines().len()
                 );
@@ -226,7 +228,8 @@ fn a_stopped_shrinker_builds_no_candidate_for_each_operation() {
         true
     };
     let work = 100 * evidence.simulated_work().unwrap();
-    let short = shorten(&run.scenario, &evidence, work, &stop).unwrap();
+    let budget = Budget { tries: 5_000, work, is_thorough: false, stop: &stop };
+    let short = minimise(&Stores, &run.scenario, &evidence, budget).unwrap().run;
     let operations = short.scenario.operations.operations().len();
     assert!(polls.get() < operations, "{polls:?} polls for {operations} operations");
 }

@@ -1,6 +1,6 @@
 //! Tests the primary-backup example, a user-defined store, in the simulator.
 
-use rashomon_simulator::internal::search::shrink::Symptom;
+use rashomon_simulator::internal::search::symptom::Symptom;
 use rashomon_simulator::shrink::Size;
 
 #[path = "../../../examples/primary_backup.rs"]
