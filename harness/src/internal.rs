@@ -62,6 +62,7 @@ pub mod system {
     pub mod membership { pub use crate::system::membership::*; }
     pub mod missing_operation { pub use crate::system::missing_operation::*; }
     pub mod properties { pub use crate::system::properties::*; }
+    pub mod requirements { pub use crate::system::requirements::*; }
     pub mod variation { pub use crate::system::variation::*; }
 }
 pub mod text { pub use crate::text::*; }

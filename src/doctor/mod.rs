@@ -186,8 +186,9 @@ pub(crate) fn prevents_runs(report: &ProbeReport) -> bool {
 /// Checks that the binary of `system` is installed, and reports its version. Returns `None` if the
 /// store has no binary of its own, and lacks no program.
 pub(crate) fn find_program(system: &dyn System) -> Option<ProbeReport> {
-    let probe = match system.program() {
-        Ok(None) => Err(Tool::installation_advice(&system.missing_programs())?.into()),
+    let requirements = system.requirements();
+    let probe = match requirements.program {
+        Ok(None) => Err(Tool::installation_advice(&requirements.missing_programs)?.into()),
         Ok(Some(program)) => Ok(format!("{}{}", program.display(), version_suffix(&program))),
         Err(error) => Err(error.into()),
     };

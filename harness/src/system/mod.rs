@@ -10,6 +10,7 @@ pub(crate) mod command_environment;
 pub(crate) mod membership;
 pub(crate) mod missing_operation;
 pub(crate) mod properties;
+pub(crate) mod requirements;
 pub(crate) mod variation;
 
 use std::collections::BTreeSet;
@@ -27,7 +28,6 @@ use rashomon_nemesis::internal::inject::processes::guest::{Guest, GuestCommand};
 use rashomon_nemesis::internal::language::fault::crash_point::{CrashPoint, Hit};
 use rashomon_nemesis::internal::language::fault::node_fault::KeptFaults;
 use rashomon_nemesis::internal::os::journal::JournalError;
-use rashomon_nemesis::internal::os::tool::Tool;
 use rashomon_nemesis::{Action, Node};
 
 use crate::directory::run_dir::RunDir;
@@ -47,7 +47,8 @@ use cluster_state::Membership;
 use cluster_state::Survivors;
 use command_environment::CommandEnvironment;
 use properties::Properties;
-use variation::Variation;
+use requirements::Requirements;
+use variation::HuntOptions;
 
 pub use crate::plan::profile::{Profile, Unsuitable};
 pub use crate::results::obstacle::{Obstacle, Unsettled};
@@ -97,29 +98,16 @@ pub trait System: Send + Sync {
         Vec::new()
     }
 
-    /// Returns the path of the external binary that the nodes run, if any.
-    ///
-    /// # Errors
-    /// Fails with installation instructions if the binary is not installed.
-    fn program(&self) -> Result<Option<PathBuf>, SystemError> {
-        Ok(None)
-    }
-
-    /// Returns the programs that must be installed before the nodes can start.
-    fn missing_programs(&self) -> Vec<Tool> {
-        Vec::new()
+    /// Returns what the nodes need of this machine. This may search for programs.
+    fn requirements(&self) -> Requirements {
+        Requirements::default()
     }
 
     /// Returns the files and binaries that a run depends on, so that it can be
-    /// [repeated](crate::run_files::inputs). By default, this is the system's [binary](Self::program).
+    /// [repeated](crate::run_files::inputs). By default, this is the system's [binary](Requirements::program).
     fn inputs(&self) -> Inputs {
-        Inputs { programs: self.program().into_iter().flatten().collect(), ..Inputs::default() }
-    }
-
-    /// Returns what keeps the nodes from running without namespaces, if anything does, as a clause such
-    /// as "store.toml:3: `image` needs namespaces".
-    fn why_needs_namespaces(&self) -> Option<String> {
-        None
+        let programs = self.requirements().program.into_iter().flatten().collect();
+        Inputs { programs, ..Inputs::default() }
     }
 
     /// Downloads anything the nodes need, such as images. Called before entering the sandbox, while
@@ -139,24 +127,9 @@ pub trait System: Send + Sync {
         Ok(())
     }
 
-    /// Returns variants of this system's name whose settings exercise other code paths, such as
-    /// frequent snapshots or different statements or read modes. Each variant keeps the user's
-    /// binary and configuration, and can be checked against its own guarantees.
-    fn stress_variants(&self) -> Vec<String> {
-        Vec::new()
-    }
-
-    /// Returns the settings of the server and its clients that a hunt may choose at random. Any
-    /// combination of them, added to this system's name, must start and keep its guarantees. They
-    /// exclude the settings that the user has made, and those that this version does not have.
-    fn variations(&self) -> Vec<Variation> {
-        Vec::new()
-    }
-
-    /// Returns whether a node that crashes while starting for the first time must be able to start
-    /// again. This is not required if a separate tool, such as `initdb`, creates its files.
-    fn resumes_first_start(&self) -> bool {
-        false
+    /// Returns what a hunt may vary. This may run the binary, to learn its version.
+    fn hunt_options(&self) -> HuntOptions {
+        HuntOptions::default()
     }
 
     /// Adds advice that is specific to this system to the results of a live run. Must not change the verdict.

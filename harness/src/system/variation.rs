@@ -10,6 +10,22 @@ const FAST_TIMER_SHARE: f64 = 0.85;
 /// A value is near the minimum of its range if it is at most this many times as large.
 const NEAR_MINIMUM_FACTOR: u64 = 3;
 
+/// What a hunt may do to a system, beyond its workloads and faults.
+#[derive(Clone, Debug, Default)]
+pub struct HuntOptions {
+    /// Variants of the system's name whose settings exercise other code paths, such as frequent snapshots
+    /// or different statements or read modes. Each variant keeps the user's binary and configuration,
+    /// and can be checked against its own guarantees.
+    pub stress_variants: Vec<String>,
+    /// The settings of the server and its clients that a hunt may choose at random. Any combination of
+    /// them, added to the system's name, must start and keep its guarantees. They exclude the settings
+    /// that the user has made, and those that this version does not have.
+    pub variations: Vec<Variation>,
+    /// Whether a node that crashes while starting for the first time must be able to start again. This
+    /// is not required if a separate tool, such as `initdb`, creates its files.
+    pub resumes_first_start: bool,
+}
+
 /// A setting that can change without weakening the store's guarantees, and its possible values.
 /// It is written `name=value` after the store's name.
 #[derive(Clone, Debug, PartialEq, Eq)]

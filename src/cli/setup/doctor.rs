@@ -108,7 +108,7 @@ fn run_probes(runtime: &tokio::runtime::Runtime, arguments: &DoctorArguments) ->
         diagnosis.reports.retain(|report| is_relevant(&**system, report.area));
         diagnosis.reports.splice(0..0, find_program(&**system));
         let lacks_mounts = |report: &ProbeReport| report.faults == MOUNTS;
-        match system.why_needs_namespaces() {
+        match system.requirements().why_needs_namespaces {
             Some(_) => is_missing = diagnosis.reports.iter().any(lacks_mounts),
             None => diagnosis.reports.retain(|report| !lacks_mounts(report)),
         }

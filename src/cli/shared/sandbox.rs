@@ -82,7 +82,7 @@ fn create(
         prepare(stores, &[])?;
         return Ok((with_namespaces(&program)?, None));
     };
-    if let Some(why) = stores.iter().find_map(|store| store.why_needs_namespaces()) {
+    if let Some(why) = stores.iter().find_map(|store| store.requirements().why_needs_namespaces) {
         // One command should install all that is missing.
         if let tools @ [_, ..] = &Tool::missing(&Tool::SANDBOX)[..] {
             prepare(stores, tools)?;
@@ -106,12 +106,17 @@ fn create(
 /// Checks that all programs of `stores` are installed, and fetches the stores' images, which the
 /// sandbox cannot reach. `missing` are the tools that the sandbox itself lacks.
 fn prepare(stores: &[&dyn System], missing: &[Tool]) -> Result<(), SystemError> {
+    let requirements = Vec::from_iter(stores.iter().map(|store| store.requirements()));
     let mut missing = missing.to_vec();
-    missing.extend(stores.iter().flat_map(|store| store.missing_programs()));
+    missing.extend(requirements.iter().flat_map(|needed| &needed.missing_programs));
     let Some(mut message) = Tool::installation_advice(&missing) else {
-        return stores.iter().try_for_each(|store| store.program().and_then(|_| store.prepare()));
+        for (store, needed) in stores.iter().zip(requirements) {
+            needed.program?;
+            store.prepare()?;
+        }
+        return Ok(());
     };
-    if stores.iter().any(|store| store.program().is_err()) {
+    if requirements.iter().any(|needed| needed.program.is_err()) {
         message += "\nif a database is installed elsewhere, give its path with `program=PATH`";
     }
     Err(SystemError::Missing(message))

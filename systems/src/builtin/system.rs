@@ -7,6 +7,7 @@ use std::time::Duration;
 use rashomon_builtin::profile::profile;
 use rashomon_builtin::settings::parse_store;
 use rashomon_harness::internal::system::properties::Properties;
+use rashomon_harness::internal::system::variation::HuntOptions;
 use rashomon_harness::internal::system::variation::Variation;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::run::run_dir::RunDir;
@@ -82,6 +83,12 @@ impl Builtin {
             .map(|range| format!("with election={range}, split votes can repeat for ever"))
             .collect()
     }
+
+    fn variations(&self) -> Vec<Variation> {
+        let is_open = matches!(self.0, Store::Raft(settings) if settings.election.is_none());
+        let timeouts = Variation::choice("election", ["60ms..80ms", "60ms..160ms", "150ms..250ms"]);
+        Vec::from_iter(is_open.then(|| timeouts.speeding_up()))
+    }
 }
 
 impl System for Builtin {
@@ -111,10 +118,8 @@ impl System for Builtin {
         self.0.check_bug(Some(bug)).map_err(|error| Unsuitable(error.to_string()))
     }
 
-    fn variations(&self) -> Vec<Variation> {
-        let is_open = matches!(self.0, Store::Raft(settings) if settings.election.is_none());
-        let timeouts = Variation::choice("election", ["60ms..80ms", "60ms..160ms", "150ms..250ms"]);
-        Vec::from_iter(is_open.then(|| timeouts.speeding_up()))
+    fn hunt_options(&self) -> HuntOptions {
+        HuntOptions { variations: self.variations(), ..HuntOptions::default() }
     }
 
     fn start<'a>(

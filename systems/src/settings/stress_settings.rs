@@ -110,7 +110,7 @@ mod tests {
         let names = "etcd nats postgres patroni galera rabbitmq redis redis-cluster zookeeper";
         for name in names.split(' ') {
             let system = crate::registry::find(name).unwrap();
-            let (nodes, variants) = (system.nodes().1, system.stress_variants());
+            let (nodes, variants) = (system.nodes().1, system.hunt_options().stress_variants);
             assert!(!variants.is_empty(), "{name}");
             for variant in variants {
                 let profile = crate::registry::find(&variant).unwrap().profile(nodes).unwrap();

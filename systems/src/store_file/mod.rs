@@ -36,7 +36,8 @@ use rashomon_harness::internal::run_files::inputs::{self, Inputs};
 use rashomon_harness::internal::run_files::redaction::{credentials, redact};
 use rashomon_harness::internal::system::missing_operation::MissingOperation;
 use rashomon_harness::internal::system::properties::{ClaimSource, Hosting, Properties};
-use rashomon_harness::internal::system::variation::Variation;
+use rashomon_harness::internal::system::requirements::Requirements;
+use rashomon_harness::internal::system::variation::HuntOptions;
 use rashomon_harness::internal::text::text_file::{self, is_toml};
 use rashomon_harness::internal::workload::commands::Commands;
 use rashomon_harness::plan::{Plan, WorkloadName};
@@ -226,6 +227,26 @@ impl StoreFileDefinition {
         }
         notes
     }
+
+    fn missing_programs(&self) -> Vec<Tool> {
+        // An image, a variable, `init` or a relative entry of the `PATH` may give a node programs
+        // that this process cannot see.
+        let path = std::env::var_os("PATH").unwrap_or_default();
+        let is_same_path = std::env::split_paths(&path).all(|entry| entry.is_absolute());
+        let nodes = self.file.topology.descriptions().filter(|node| {
+            is_same_path && node.image.is_none() && node.variables.is_empty() && node.init.is_none()
+        });
+        let commands = nodes.filter_map(|node| node.start.as_ref());
+        let mut needed: Vec<Tool> =
+            commands.filter_map(|command| command_line::interpreter(&command.text())).collect();
+        let for_images =
+            Tool::missing(&["skopeo", "umoci"].map(|name| Tool { name, package: name }));
+        // Only an image that is not in the cache needs them.
+        if !for_images.is_empty() && self.prepare().is_err() {
+            needed.extend(for_images);
+        }
+        Tool::missing(&needed)
+    }
 }
 
 impl System for StoreFileDefinition {
@@ -322,24 +343,16 @@ impl System for StoreFileDefinition {
         }
     }
 
-    fn missing_programs(&self) -> Vec<Tool> {
-        // An image, a variable, `init` or a relative entry of the `PATH` may give a node programs
-        // that this process cannot see.
-        let path = std::env::var_os("PATH").unwrap_or_default();
-        let is_same_path = std::env::split_paths(&path).all(|entry| entry.is_absolute());
-        let nodes = self.file.topology.descriptions().filter(|node| {
-            is_same_path && node.image.is_none() && node.variables.is_empty() && node.init.is_none()
-        });
-        let commands = nodes.filter_map(|node| node.start.as_ref());
-        let mut needed: Vec<Tool> =
-            commands.filter_map(|command| command_line::interpreter(&command.text())).collect();
-        let for_images =
-            Tool::missing(&["skopeo", "umoci"].map(|name| Tool { name, package: name }));
-        // Only an image that is not in the cache needs them.
-        if !for_images.is_empty() && self.prepare().is_err() {
-            needed.extend(for_images);
+    fn requirements(&self) -> Requirements {
+        Requirements {
+            missing_programs: self.missing_programs(),
+            #[cfg(target_os = "linux")]
+            why_needs_namespaces: nodes::namespaces::why_needed(
+                &self.file,
+                split_path_and_settings(&self.name).0.as_ref(),
+            ),
+            ..Requirements::default()
         }
-        Tool::missing(&needed)
     }
 
     #[cfg(target_os = "linux")]
@@ -360,21 +373,16 @@ impl System for StoreFileDefinition {
         Ok(())
     }
 
-    #[cfg(target_os = "linux")]
-    fn why_needs_namespaces(&self) -> Option<String> {
-        nodes::namespaces::why_needed(&self.file, split_path_and_settings(&self.name).0.as_ref())
-    }
-
-    fn resumes_first_start(&self) -> bool {
-        nodes::first_start::is_like_a_restart(&self.file, &self.directory)
-    }
-
     fn permits(&self, workload: WorkloadName) -> Result<(), Unsuitable> {
         self.file.why_endangers_data(workload).map_or(Ok(()), |why| Err(Unsuitable(why)))
     }
 
-    fn variations(&self) -> Vec<Variation> {
-        self.file.variations.clone()
+    fn hunt_options(&self) -> HuntOptions {
+        HuntOptions {
+            variations: self.file.variations.clone(),
+            resumes_first_start: nodes::first_start::is_like_a_restart(&self.file, &self.directory),
+            ..HuntOptions::default()
+        }
     }
 
     fn missing_operations(&self) -> Vec<MissingOperation> {

@@ -112,7 +112,7 @@ pub(crate) fn assert_statements_work(store: &str, workload: &str, schedule: &str
 
 /// Returns lists of settings that together contain every variant of the schema of `store`.
 pub(crate) fn schemas(store: &str) -> Vec<String> {
-    let mut variations = registry::find(store).unwrap().variations();
+    let mut variations = registry::find(store).unwrap().hunt_options().variations;
     variations.retain(|it| {
         ["index", "key", "table", "trigger", "column", "storage"].contains(&it.name())
     });

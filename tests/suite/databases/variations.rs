@@ -26,7 +26,7 @@ pub(crate) fn assert_extremes_are_valid(store: &str, workload: &str) {
 
 /// Like [`assert_extremes_are_valid`], but keeps the defaults of the `omitted` settings.
 pub(crate) fn assert_extremes_are_valid_without(store: &str, workload: &str, omitted: &[&str]) {
-    let mut variations = registry::find(store).unwrap().variations();
+    let mut variations = registry::find(store).unwrap().hunt_options().variations;
     variations.retain(|it| !omitted.contains(&it.name()));
     assert!(!variations.is_empty(), "{store}");
     for pick in [<[String]>::first, <[String]>::last] {
@@ -37,7 +37,7 @@ pub(crate) fn assert_extremes_are_valid_without(store: &str, workload: &str, omi
 
 /// Asserts that `store` is valid under each of `workloads` with all paths of its clients.
 fn assert_client_paths_are_valid(store: &str, workloads: &str) {
-    let variations = registry::find(store).unwrap().variations();
+    let variations = registry::find(store).unwrap().hunt_options().variations;
     let paths = variations.iter().flat_map(|it| it.extremes()).filter(|it| it.ends_with("=varied"));
     let others = ["max-value-size=4096", "race-interval=200ms"].map(String::from);
     let settings: Vec<String> = paths.chain(others).collect();

@@ -71,7 +71,7 @@ fn only_a_server_that_starts_alone_must_resume_its_first_start() {
     ] {
         let path = dir.write("store.toml", format!("client = './client'\n{keys}"));
         let store = registry::find(path.to_str().expect("a UTF-8 path")).expect(keys);
-        assert_eq!(store.resumes_first_start(), expected, "{keys}");
+        assert_eq!(store.hunt_options().resumes_first_start, expected, "{keys}");
     }
 }
 

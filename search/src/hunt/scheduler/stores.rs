@@ -34,7 +34,7 @@ impl Stores {
         bug: Option<&str>,
         finder: Finder,
     ) -> Result<Self, Unsuitable> {
-        let variants = store.stress_variants();
+        let variants = store.hunt_options().stress_variants;
         let mut all = vec![store];
         for name in variants {
             let variant = finder(&name)?;
@@ -71,7 +71,7 @@ impl Stores {
                 store.nodes().0.map(|nodes| store.profile(nodes).ok().map(|it| it.guarantees)),
             )
         };
-        let has_variations = !self.own().variations().is_empty();
+        let has_variations = !self.own().hunt_options().variations.is_empty();
         let is_distinct =
             |store: &&dyn System| !has_variations || claims(*store) != claims(self.own());
         let variants = self.all[1..].iter().map(|store| &**store).filter(is_distinct);
@@ -86,7 +86,7 @@ impl Stores {
         let base =
             self.all.iter().find(|it| it.name() == setup.fixed_store()).ok_or_else(foreign)?;
         let Some(varied) = &setup.varied else { return Ok(base.clone()) };
-        let (offered, store) = (base.variations(), varied.store());
+        let (offered, store) = (base.hunt_options().variations, varied.store());
         let is_offered = |name: &str| offered.iter().any(|it| it.name() == name);
         let is_plain = varied.settings.iter().all(|it| !it.contains(','));
         match is_plain && setup.varied_names().all(is_offered) {

@@ -176,6 +176,7 @@ impl StoreConfig {
         steps.extend(admin.chain(custom).map(Step::then));
         // A single node only has to restart.
         let longest_election = if nodes == 1 { 3_000 } else { u64::MAX };
+        let options = system.hunt_options();
         Ok(StoreConfig {
             store: system.name(),
             nodes,
@@ -187,8 +188,8 @@ impl StoreConfig {
             omitted,
             restrictions: Vec::new(),
             disruptive_actions: actions.into_iter().filter(is_disruptive).collect(),
-            variations: system.variations(),
-            resumes_first_start: system.resumes_first_start(),
+            variations: options.variations,
+            resumes_first_start: options.resumes_first_start,
             election_time: millis(system.properties().election_time).clamp(100, longest_election),
             operation_timeout: millis(system.properties().operation_timeout),
             can_trace,

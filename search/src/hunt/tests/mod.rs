@@ -15,6 +15,7 @@ use std::time::Duration;
 use rashomon_checker::verdict::Guarantees;
 use rashomon_harness::internal::judge::signature::Signature;
 use rashomon_harness::internal::system::properties::{Hosting, Properties};
+use rashomon_harness::internal::system::variation::HuntOptions;
 use rashomon_harness::internal::system::variation::Variation;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
@@ -55,6 +56,14 @@ impl FakeStore {
         let flush = self.settings.contains("mode=lazy").then_some("flush");
         let all = ["compact", "defrag", "rescale", "upgrade"].into_iter().chain(flush);
         all.filter(|_| self.has_hosts).map(str::to_owned).collect()
+    }
+
+    fn variations(&self) -> Vec<Variation> {
+        vec![
+            Variation::choice("election", ["100ms"]).speeding_up(),
+            Variation::range("batch", 1..=1_000, ""),
+            Variation::choice("mode", ["eager", "lazy"]),
+        ]
     }
 }
 
@@ -102,16 +111,12 @@ impl System for FakeStore {
         }
     }
 
-    fn variations(&self) -> Vec<Variation> {
-        vec![
-            Variation::choice("election", ["100ms"]).speeding_up(),
-            Variation::range("batch", 1..=1_000, ""),
-            Variation::choice("mode", ["eager", "lazy"]),
-        ]
-    }
-
-    fn resumes_first_start(&self) -> bool {
-        true
+    fn hunt_options(&self) -> HuntOptions {
+        HuntOptions {
+            variations: self.variations(),
+            resumes_first_start: true,
+            ..HuntOptions::default()
+        }
     }
 
     fn start<'a>(

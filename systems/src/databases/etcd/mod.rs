@@ -41,7 +41,8 @@ use rashomon_harness::internal::operation::error_code::ErrorCode;
 use rashomon_harness::internal::run_files::inputs::Inputs;
 use rashomon_harness::internal::run_files::transcript;
 use rashomon_harness::internal::system::properties::{Hosting, Properties};
-use rashomon_harness::internal::system::variation::Variation;
+use rashomon_harness::internal::system::requirements::Requirements;
+use rashomon_harness::internal::system::variation::HuntOptions;
 use rashomon_harness::internal::workload::{LOCKS, LONG_WATCHES};
 use rashomon_harness::operation::Operation;
 use rashomon_harness::plan::Plan;
@@ -49,7 +50,6 @@ use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
 use rashomon_nemesis::internal::inject::processes::process::Launch;
 use rashomon_nemesis::internal::os::shortage::Shortage;
-use rashomon_nemesis::internal::os::tool::Tool;
 use rashomon_nemesis::{FaultKind, FaultKinds, Node};
 use serde_json::{Value as Json, json};
 use tokio::sync::Mutex;
@@ -158,6 +158,10 @@ impl Etcd {
         };
         Duration::from_millis(timeout) * 3
     }
+
+    fn program(&self) -> Result<Option<PathBuf>, SystemError> {
+        SERVER_BINARY.find(&self.common, Vec::new()).map(Some)
+    }
 }
 
 impl System for Etcd {
@@ -216,24 +220,20 @@ impl System for Etcd {
         }
     }
 
-    fn stress_variants(&self) -> Vec<String> {
-        SERVER_BINARY.variants(&self.name())
+    fn hunt_options(&self) -> HuntOptions {
+        HuntOptions {
+            stress_variants: SERVER_BINARY.variants(&self.name()),
+            variations: TUNING.variations(&self.common, self.program()),
+            resumes_first_start: true,
+        }
     }
 
-    fn variations(&self) -> Vec<Variation> {
-        TUNING.variations(&self.common, self.program())
-    }
-
-    fn resumes_first_start(&self) -> bool {
-        true
-    }
-
-    fn program(&self) -> Result<Option<PathBuf>, SystemError> {
-        SERVER_BINARY.find(&self.common, Vec::new()).map(Some)
-    }
-
-    fn missing_programs(&self) -> Vec<Tool> {
-        SERVER_BINARY.missing(&self.common, Vec::new())
+    fn requirements(&self) -> Requirements {
+        Requirements {
+            program: self.program(),
+            missing_programs: SERVER_BINARY.missing(&self.common, Vec::new()),
+            ..Requirements::default()
+        }
     }
 
     fn inputs(&self) -> Inputs {

@@ -30,7 +30,8 @@ use rashomon_harness::internal::judge::caveat::Caveat;
 use rashomon_harness::internal::run_files::inputs::Inputs;
 use rashomon_harness::internal::run_files::transcript;
 use rashomon_harness::internal::system::properties::{Hosting, Properties};
-use rashomon_harness::internal::system::variation::Variation;
+use rashomon_harness::internal::system::requirements::Requirements;
+use rashomon_harness::internal::system::variation::HuntOptions;
 use rashomon_harness::operation::Operation;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::run::run_dir::RunDir;
@@ -145,6 +146,16 @@ impl Galera {
         let chosen = self.common.chosen.number(settings::SUSPECT_TIMEOUT);
         Duration::from_millis(chosen.unwrap_or_else(|| 1_000 * u64::from(configured())) + 3_000)
     }
+
+    fn program(&self) -> Result<Option<PathBuf>, SystemError> {
+        self.with_paths_and_config().map(|galera| galera.common.program)
+    }
+
+    fn missing_programs(&self) -> Vec<Tool> {
+        let server = SERVER_BINARY.missing(&self.common, SERVER_DIRS.map(PathBuf::from).into());
+        let library_dirs = LIBRARY_DIRS.map(PathBuf::from).into();
+        [server, GALERA_LIBRARY.missing(&CommonSettings::default(), library_dirs)].concat()
+    }
 }
 
 impl System for Galera {
@@ -191,26 +202,20 @@ impl System for Galera {
         }
     }
 
-    fn variations(&self) -> Vec<Variation> {
-        TUNING.variations(&self.common, self.program())
+    fn hunt_options(&self) -> HuntOptions {
+        HuntOptions {
+            stress_variants: SERVER_BINARY.variants(&self.name()),
+            variations: TUNING.variations(&self.common, self.program()),
+            ..HuntOptions::default()
+        }
     }
 
-    fn stress_variants(&self) -> Vec<String> {
-        SERVER_BINARY.variants(&self.name())
-    }
-
-    fn why_needs_namespaces(&self) -> Option<String> {
-        Some("galera needs namespaces".into())
-    }
-
-    fn program(&self) -> Result<Option<PathBuf>, SystemError> {
-        self.with_paths_and_config().map(|galera| galera.common.program)
-    }
-
-    fn missing_programs(&self) -> Vec<Tool> {
-        let server = SERVER_BINARY.missing(&self.common, SERVER_DIRS.map(PathBuf::from).into());
-        let library_dirs = LIBRARY_DIRS.map(PathBuf::from).into();
-        [server, GALERA_LIBRARY.missing(&CommonSettings::default(), library_dirs)].concat()
+    fn requirements(&self) -> Requirements {
+        Requirements {
+            program: self.program(),
+            missing_programs: self.missing_programs(),
+            why_needs_namespaces: Some("galera needs namespaces".into()),
+        }
     }
 
     fn inputs(&self) -> Inputs {

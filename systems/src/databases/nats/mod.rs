@@ -35,6 +35,8 @@ use rashomon_harness::internal::client::{DatabaseApi, Endpoint, Endpoints, NodeS
 use rashomon_harness::internal::judge::caveat::{Caveat, Trigger};
 use rashomon_harness::internal::run_files::inputs::Inputs;
 use rashomon_harness::internal::system::properties::{Hosting, Properties};
+use rashomon_harness::internal::system::requirements::Requirements;
+use rashomon_harness::internal::system::variation::HuntOptions;
 use rashomon_harness::internal::system::variation::Variation;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::run::run_dir::RunDir;
@@ -42,7 +44,6 @@ use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError,
 use rashomon_nemesis::Node;
 use rashomon_nemesis::internal::inject::clock::ProcessClock;
 use rashomon_nemesis::internal::inject::processes::process::Launch;
-use rashomon_nemesis::internal::os::tool::Tool;
 use serde_json::Value as Json;
 
 use crate::cluster::managed_cluster::database::Database;
@@ -177,6 +178,32 @@ impl Nats {
     fn election_time(&self) -> Duration {
         Duration::from_secs(11) / u32::from(settings::timer_speed(&self.common.chosen))
     }
+
+    fn program(&self) -> Result<Option<PathBuf>, SystemError> {
+        SERVER_BINARY.find(&self.common, binary_search_dirs()).map(Some)
+    }
+
+    fn stress_variants(&self) -> Vec<String> {
+        let mut variants = SERVER_BINARY.variants(&self.name());
+        // Add a variant with `sync_interval=always`. NATS claims to survive a power loss only with
+        // this setting.
+        if self.may_add_sync_interval() {
+            variants.push(Nats { sync_interval: Some("always".into()), ..self.clone() }.name());
+        }
+        variants
+    }
+
+    fn variations(&self) -> Vec<Variation> {
+        let mut variations = TUNING.variations(&self.common, self.program());
+        // The timers in a user's configuration would run fast too.
+        if !self.can_speed_up_timers() || self.common.config.is_some() {
+            variations.retain(|it| it.name() != settings::TIMER_SPEED);
+        }
+        if self.may_add_sync_interval() {
+            variations.push(Variation::choice("sync_interval", ["10ms", "500ms", "always"]));
+        }
+        variations
+    }
 }
 
 impl System for Nats {
@@ -230,38 +257,20 @@ impl System for Nats {
         }
     }
 
-    fn stress_variants(&self) -> Vec<String> {
-        let mut variants = SERVER_BINARY.variants(&self.name());
-        // Add a variant with `sync_interval=always`. NATS claims to survive a power loss only with
-        // this setting.
-        if self.may_add_sync_interval() {
-            variants.push(Nats { sync_interval: Some("always".into()), ..self.clone() }.name());
+    fn hunt_options(&self) -> HuntOptions {
+        HuntOptions {
+            stress_variants: self.stress_variants(),
+            variations: self.variations(),
+            resumes_first_start: true,
         }
-        variants
     }
 
-    fn variations(&self) -> Vec<Variation> {
-        let mut variations = TUNING.variations(&self.common, self.program());
-        // The timers in a user's configuration would run fast too.
-        if !self.can_speed_up_timers() || self.common.config.is_some() {
-            variations.retain(|it| it.name() != settings::TIMER_SPEED);
+    fn requirements(&self) -> Requirements {
+        Requirements {
+            program: self.program(),
+            missing_programs: SERVER_BINARY.missing(&self.common, binary_search_dirs()),
+            ..Requirements::default()
         }
-        if self.may_add_sync_interval() {
-            variations.push(Variation::choice("sync_interval", ["10ms", "500ms", "always"]));
-        }
-        variations
-    }
-
-    fn resumes_first_start(&self) -> bool {
-        true
-    }
-
-    fn program(&self) -> Result<Option<PathBuf>, SystemError> {
-        SERVER_BINARY.find(&self.common, binary_search_dirs()).map(Some)
-    }
-
-    fn missing_programs(&self) -> Vec<Tool> {
-        SERVER_BINARY.missing(&self.common, binary_search_dirs())
     }
 
     fn inputs(&self) -> Inputs {

@@ -23,6 +23,8 @@ use rashomon_harness::internal::client::{Endpoint, Endpoints};
 use rashomon_harness::internal::judge::caveat::{Caveat, Trigger};
 use rashomon_harness::internal::run_files::inputs::Inputs;
 use rashomon_harness::internal::system::properties::{Hosting, Properties};
+use rashomon_harness::internal::system::requirements::Requirements;
+use rashomon_harness::internal::system::variation::HuntOptions;
 use rashomon_harness::internal::system::variation::Variation;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::run::run_dir::RunDir;
@@ -141,6 +143,23 @@ impl Patroni {
         let ttl = self.common.chosen.number("ttl").unwrap_or(ttl);
         Duration::from_secs(ttl + 2 * setting("loop_wait", 1) + 3)
     }
+
+    fn program(&self) -> Result<Option<PathBuf>, SystemError> {
+        self.find_binaries().map(|binaries| Some(binaries.patroni))
+    }
+
+    fn missing_programs(&self) -> Vec<Tool> {
+        let no_settings = CommonSettings::default();
+        let postgres = postgres::SERVER_BINARY.missing(&no_settings, postgres::debian_bin_dirs());
+        let etcd = etcd::SERVER_BINARY.missing(&no_settings, Vec::new());
+        [SERVER_BINARY.missing(&self.common, Vec::new()), postgres, etcd].concat()
+    }
+
+    fn variations(&self) -> Vec<Variation> {
+        let postgres = self.find_binaries().map(|it| Some(it.postgres_server()));
+        let own = TUNING.variations(&self.common, self.program());
+        [own, REPLICATED_TUNING.variations(&self.common, postgres)].concat()
+    }
 }
 
 impl System for Patroni {
@@ -192,29 +211,20 @@ impl System for Patroni {
         }
     }
 
-    fn variations(&self) -> Vec<Variation> {
-        let postgres = self.find_binaries().map(|it| Some(it.postgres_server()));
-        let own = TUNING.variations(&self.common, self.program());
-        [own, REPLICATED_TUNING.variations(&self.common, postgres)].concat()
+    fn hunt_options(&self) -> HuntOptions {
+        HuntOptions {
+            stress_variants: SERVER_BINARY.variants(&self.name()),
+            variations: self.variations(),
+            ..HuntOptions::default()
+        }
     }
 
-    fn stress_variants(&self) -> Vec<String> {
-        SERVER_BINARY.variants(&self.name())
-    }
-
-    fn why_needs_namespaces(&self) -> Option<String> {
-        Some("patroni needs namespaces".into())
-    }
-
-    fn program(&self) -> Result<Option<PathBuf>, SystemError> {
-        self.find_binaries().map(|binaries| Some(binaries.patroni))
-    }
-
-    fn missing_programs(&self) -> Vec<Tool> {
-        let no_settings = CommonSettings::default();
-        let postgres = postgres::SERVER_BINARY.missing(&no_settings, postgres::debian_bin_dirs());
-        let etcd = etcd::SERVER_BINARY.missing(&no_settings, Vec::new());
-        [SERVER_BINARY.missing(&self.common, Vec::new()), postgres, etcd].concat()
+    fn requirements(&self) -> Requirements {
+        Requirements {
+            program: self.program(),
+            missing_programs: self.missing_programs(),
+            why_needs_namespaces: Some("patroni needs namespaces".into()),
+        }
     }
 
     fn inputs(&self) -> Inputs {

@@ -27,13 +27,13 @@ use rashomon_harness::internal::client::{DatabaseApi, Endpoint, Endpoints, NodeS
 use rashomon_harness::internal::run_files::inputs::Inputs;
 use rashomon_harness::internal::run_files::transcript::note_setup;
 use rashomon_harness::internal::system::properties::{Hosting, Properties};
-use rashomon_harness::internal::system::variation::Variation;
+use rashomon_harness::internal::system::requirements::Requirements;
+use rashomon_harness::internal::system::variation::HuntOptions;
 use rashomon_harness::operation::Operation;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
 use rashomon_nemesis::internal::inject::processes::process::Launch;
-use rashomon_nemesis::internal::os::tool::Tool;
 use rashomon_nemesis::{FaultKind, FaultKinds, Node};
 
 use crate::client::api::check_table;
@@ -130,6 +130,27 @@ impl Postgres {
     fn election_time(&self) -> Duration {
         Duration::from_secs(1)
     }
+
+    fn program(&self) -> Result<Option<PathBuf>, SystemError> {
+        SERVER_BINARY.find(&self.common, debian_bin_dirs()).map(Some)
+    }
+
+    /// Returns the settings variants for stress tests. They include the weaker isolation levels,
+    /// because the conflict checks of `serializable`, the default here, can mask a bug in a weaker
+    /// level.
+    fn stress_variants(&self) -> Vec<String> {
+        let weaker = ISOLATION_LEVELS
+            .iter()
+            .rev()
+            .filter(|it| self.level == SERIALIZABLE && it.0 != self.level);
+        let varied = weaker.map(|(level, _)| {
+            let name = Postgres { level, common: self.common.clone() }.name();
+            crate::settings::stress_settings::variants(&name, &[Stress::Statements.setting()])
+                .pop()
+                .unwrap_or(name)
+        });
+        varied.chain(SERVER_BINARY.variants(&self.name())).collect()
+    }
 }
 
 impl System for Postgres {
@@ -164,37 +185,20 @@ impl System for Postgres {
         }
     }
 
-    fn variations(&self) -> Vec<Variation> {
-        TUNING.variations(&self.common, self.program())
+    fn hunt_options(&self) -> HuntOptions {
+        HuntOptions {
+            stress_variants: self.stress_variants(),
+            variations: TUNING.variations(&self.common, self.program()),
+            ..HuntOptions::default()
+        }
     }
 
-    /// Returns the settings variants for stress tests. They include the weaker isolation levels,
-    /// because the conflict checks of `serializable`, the default here, can mask a bug in a weaker
-    /// level.
-    fn stress_variants(&self) -> Vec<String> {
-        let weaker = ISOLATION_LEVELS
-            .iter()
-            .rev()
-            .filter(|it| self.level == SERIALIZABLE && it.0 != self.level);
-        let varied = weaker.map(|(level, _)| {
-            let name = Postgres { level, common: self.common.clone() }.name();
-            crate::settings::stress_settings::variants(&name, &[Stress::Statements.setting()])
-                .pop()
-                .unwrap_or(name)
-        });
-        varied.chain(SERVER_BINARY.variants(&self.name())).collect()
-    }
-
-    fn why_needs_namespaces(&self) -> Option<String> {
-        managed_cluster::why_root_needs_namespaces("postgres")
-    }
-
-    fn program(&self) -> Result<Option<PathBuf>, SystemError> {
-        SERVER_BINARY.find(&self.common, debian_bin_dirs()).map(Some)
-    }
-
-    fn missing_programs(&self) -> Vec<Tool> {
-        SERVER_BINARY.missing(&self.common, debian_bin_dirs())
+    fn requirements(&self) -> Requirements {
+        Requirements {
+            program: self.program(),
+            missing_programs: SERVER_BINARY.missing(&self.common, debian_bin_dirs()),
+            why_needs_namespaces: managed_cluster::why_root_needs_namespaces("postgres"),
+        }
     }
 
     fn inputs(&self) -> Inputs {

@@ -30,13 +30,13 @@ use rashomon_harness::internal::client::{DatabaseApi, Endpoint, Endpoints};
 use rashomon_harness::internal::judge::caveat::{Caveat, Trigger};
 use rashomon_harness::internal::run_files::inputs::Inputs;
 use rashomon_harness::internal::system::properties::{Hosting, Properties};
-use rashomon_harness::internal::system::variation::Variation;
+use rashomon_harness::internal::system::requirements::Requirements;
+use rashomon_harness::internal::system::variation::HuntOptions;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
 use rashomon_nemesis::Node;
 use rashomon_nemesis::internal::inject::processes::process::Launch;
-use rashomon_nemesis::internal::os::tool::Tool;
 
 use crate::cluster::managed_cluster::database::Database;
 use crate::cluster::managed_cluster::{self};
@@ -145,6 +145,14 @@ impl RabbitMq {
         let quorum = polling.map_or(10, |interval| 2 + interval.div_ceil(500));
         Duration::from_secs(if self.is_mirrored { (tick + tick / 4).max(10) } else { quorum } + 2)
     }
+
+    /// Returns RabbitMQ's installation directory instead of a binary, because the directory's name
+    /// contains the version. Passing `--version` to the server script would start the server.
+    fn program(&self) -> Result<Option<PathBuf>, SystemError> {
+        let server = self.find_server_script()?;
+        let server = std::fs::canonicalize(&server).unwrap_or(server);
+        Ok(server.ancestors().nth(2).map(Path::to_owned))
+    }
 }
 
 impl System for RabbitMq {
@@ -186,24 +194,20 @@ impl System for RabbitMq {
         }
     }
 
-    fn variations(&self) -> Vec<Variation> {
-        TUNING.variations(&self.common, self.find_server_script().map(Some))
+    fn hunt_options(&self) -> HuntOptions {
+        HuntOptions {
+            stress_variants: SERVER_BINARY.variants(&self.name()),
+            variations: TUNING.variations(&self.common, self.find_server_script().map(Some)),
+            ..HuntOptions::default()
+        }
     }
 
-    fn stress_variants(&self) -> Vec<String> {
-        SERVER_BINARY.variants(&self.name())
-    }
-
-    /// Returns RabbitMQ's installation directory instead of a binary, because the directory's name
-    /// contains the version. Passing `--version` to the server script would start the server.
-    fn program(&self) -> Result<Option<PathBuf>, SystemError> {
-        let server = self.find_server_script()?;
-        let server = std::fs::canonicalize(&server).unwrap_or(server);
-        Ok(server.ancestors().nth(2).map(Path::to_owned))
-    }
-
-    fn missing_programs(&self) -> Vec<Tool> {
-        SERVER_BINARY.missing(&self.common, vec![DEBIAN_BIN_DIR.into()])
+    fn requirements(&self) -> Requirements {
+        Requirements {
+            program: self.program(),
+            missing_programs: SERVER_BINARY.missing(&self.common, vec![DEBIAN_BIN_DIR.into()]),
+            ..Requirements::default()
+        }
     }
 
     fn inputs(&self) -> Inputs {

@@ -9,7 +9,6 @@
 use std::io;
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,13 +20,13 @@ use rashomon_harness::internal::client::{DatabaseApi, Endpoint, Endpoints, NodeS
 use rashomon_harness::internal::judge::caveat::{Caveat, Trigger};
 use rashomon_harness::internal::run_files::inputs::Inputs;
 use rashomon_harness::internal::system::properties::{Hosting, Properties};
-use rashomon_harness::internal::system::variation::Variation;
+use rashomon_harness::internal::system::requirements::Requirements;
+use rashomon_harness::internal::system::variation::HuntOptions;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
 use rashomon_nemesis::Node;
 use rashomon_nemesis::internal::inject::processes::process::Launch;
-use rashomon_nemesis::internal::os::tool::Tool;
 use redis::{Cmd, RedisError, cmd};
 
 use super::client::{RedisConnection, STATUS_TIMEOUT};
@@ -104,20 +103,16 @@ impl System for RedisCluster {
         }
     }
 
-    fn stress_variants(&self) -> Vec<String> {
-        super::SERVER_BINARY.variants(&self.name())
+    fn hunt_options(&self) -> HuntOptions {
+        HuntOptions {
+            stress_variants: super::SERVER_BINARY.variants(&self.name()),
+            variations: self.0.variations_of(&CLUSTER_TUNING),
+            ..HuntOptions::default()
+        }
     }
 
-    fn variations(&self) -> Vec<Variation> {
-        self.0.variations_of(&CLUSTER_TUNING)
-    }
-
-    fn program(&self) -> Result<Option<PathBuf>, SystemError> {
-        self.0.program()
-    }
-
-    fn missing_programs(&self) -> Vec<Tool> {
-        self.0.missing_programs()
+    fn requirements(&self) -> Requirements {
+        self.0.requirements()
     }
 
     fn inputs(&self) -> Inputs {

@@ -24,13 +24,14 @@ use rashomon_harness::internal::client::Endpoints;
 use rashomon_harness::internal::judge::caveat::{Caveat, Trigger};
 use rashomon_harness::internal::run_files::inputs::Inputs;
 use rashomon_harness::internal::system::properties::{Hosting, Properties};
+use rashomon_harness::internal::system::requirements::Requirements;
+use rashomon_harness::internal::system::variation::HuntOptions;
 use rashomon_harness::internal::system::variation::Variation;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
 use rashomon_nemesis::Node;
 use rashomon_nemesis::internal::inject::processes::process::Launch;
-use rashomon_nemesis::internal::os::tool::Tool;
 
 use crate::cluster::managed_cluster::database::Database;
 use crate::cluster::managed_cluster::{self};
@@ -137,16 +138,36 @@ impl Redis {
     fn election_time(&self) -> Duration {
         Duration::from_millis(self.down_after_ms() + 3_500)
     }
-}
 
-impl System for Redis {
-    fn name(&self) -> String {
-        self.name_with_settings("redis")
+    fn program(&self) -> Result<Option<PathBuf>, SystemError> {
+        SERVER_BINARY.find(&self.common, Vec::new()).map(Some)
+    }
+
+    fn stress_variants(&self) -> Vec<String> {
+        let mut variants = SERVER_BINARY.variants(&self.name());
+        if self.fsync != Some("no") && self.has_waitaof() {
+            variants.extend(stress_settings::variants(&self.name(), &["waitaof=1"]));
+        }
+        variants
+    }
+
+    fn variations(&self) -> Vec<Variation> {
+        let mut variations = self.variations_of(&TUNING);
+        if !self.waitaof && self.fsync != Some("no") && self.has_waitaof() {
+            variations.push(Variation::choice("waitaof", ["1"]));
+        }
+        variations
     }
 
     /// The start script copies the user's configuration, and does not complete a partial copy.
     fn resumes_first_start(&self) -> bool {
         self.common.config.is_none()
+    }
+}
+
+impl System for Redis {
+    fn name(&self) -> String {
+        self.name_with_settings("redis")
     }
 
     fn nodes(&self) -> (RangeInclusive<u16>, u16) {
@@ -183,28 +204,20 @@ impl System for Redis {
         }
     }
 
-    fn stress_variants(&self) -> Vec<String> {
-        let mut variants = SERVER_BINARY.variants(&self.name());
-        if self.fsync != Some("no") && self.has_waitaof() {
-            variants.extend(stress_settings::variants(&self.name(), &["waitaof=1"]));
+    fn hunt_options(&self) -> HuntOptions {
+        HuntOptions {
+            stress_variants: self.stress_variants(),
+            variations: self.variations(),
+            resumes_first_start: self.resumes_first_start(),
         }
-        variants
     }
 
-    fn variations(&self) -> Vec<Variation> {
-        let mut variations = self.variations_of(&TUNING);
-        if !self.waitaof && self.fsync != Some("no") && self.has_waitaof() {
-            variations.push(Variation::choice("waitaof", ["1"]));
+    fn requirements(&self) -> Requirements {
+        Requirements {
+            program: self.program(),
+            missing_programs: SERVER_BINARY.missing(&self.common, Vec::new()),
+            ..Requirements::default()
         }
-        variations
-    }
-
-    fn program(&self) -> Result<Option<PathBuf>, SystemError> {
-        SERVER_BINARY.find(&self.common, Vec::new()).map(Some)
-    }
-
-    fn missing_programs(&self) -> Vec<Tool> {
-        SERVER_BINARY.missing(&self.common, Vec::new())
     }
 
     fn inputs(&self) -> Inputs {

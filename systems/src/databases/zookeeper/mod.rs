@@ -26,7 +26,8 @@ use rashomon_harness::internal::client::{DatabaseApi, Endpoint, Endpoints, NodeS
 use rashomon_harness::internal::judge::caveat::Caveat;
 use rashomon_harness::internal::run_files::inputs::Inputs;
 use rashomon_harness::internal::system::properties::{Hosting, Properties};
-use rashomon_harness::internal::system::variation::Variation;
+use rashomon_harness::internal::system::requirements::Requirements;
+use rashomon_harness::internal::system::variation::HuntOptions;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{BoxFuture, Cluster, Profile, System, SystemError, Unsuitable};
@@ -143,6 +144,16 @@ impl ZooKeeper {
         };
         Duration::from_millis(setting("tickTime", 1_000).saturating_mul(sync_limit + 3))
     }
+
+    fn program(&self) -> Result<Option<PathBuf>, SystemError> {
+        java()?;
+        SERVER_BINARY.find(&self.common, binary_search_dirs()).map(Some)
+    }
+
+    fn missing_programs(&self) -> Vec<Tool> {
+        let java = JAVA.missing(&CommonSettings::default(), java_dirs());
+        [SERVER_BINARY.missing(&self.common, binary_search_dirs()), java].concat()
+    }
 }
 
 impl System for ZooKeeper {
@@ -181,26 +192,20 @@ impl System for ZooKeeper {
         }
     }
 
-    fn stress_variants(&self) -> Vec<String> {
-        SERVER_BINARY.variants(&self.name())
+    fn hunt_options(&self) -> HuntOptions {
+        HuntOptions {
+            stress_variants: SERVER_BINARY.variants(&self.name()),
+            variations: TUNING.variations(&self.common, self.program()),
+            resumes_first_start: true,
+        }
     }
 
-    fn variations(&self) -> Vec<Variation> {
-        TUNING.variations(&self.common, self.program())
-    }
-
-    fn resumes_first_start(&self) -> bool {
-        true
-    }
-
-    fn program(&self) -> Result<Option<PathBuf>, SystemError> {
-        java()?;
-        SERVER_BINARY.find(&self.common, binary_search_dirs()).map(Some)
-    }
-
-    fn missing_programs(&self) -> Vec<Tool> {
-        let java = JAVA.missing(&CommonSettings::default(), java_dirs());
-        [SERVER_BINARY.missing(&self.common, binary_search_dirs()), java].concat()
+    fn requirements(&self) -> Requirements {
+        Requirements {
+            program: self.program(),
+            missing_programs: self.missing_programs(),
+            ..Requirements::default()
+        }
     }
 
     fn inputs(&self) -> Inputs {

@@ -85,7 +85,7 @@ fn the_settings_of_the_user_are_not_offered() {
 fn every_variation_of_every_database_round_trips_and_keeps_the_guarantees() {
     for (name, _) in FEATURES {
         let Ok(system) = registry::find(name) else { continue };
-        let (nodes, variations) = (system.nodes().1, system.variations());
+        let (nodes, variations) = (system.nodes().1, system.hunt_options().variations);
         let names: BTreeSet<_> = variations.iter().map(Variation::name).collect();
         assert_eq!(names.len(), variations.len(), "{name} offers a setting twice");
         let extremes: Vec<_> = variations.iter().map(Variation::extremes).collect();
@@ -102,7 +102,7 @@ fn every_variation_of_every_database_round_trips_and_keeps_the_guarantees() {
             assert_eq!(registry::find(&printed).unwrap().name(), printed);
             let guarantees = [&varied, &system].map(|it| it.profile(nodes).unwrap().guarantees);
             assert_eq!(guarantees[0], guarantees[1], "{text}");
-            for again in varied.variations() {
+            for again in varied.hunt_options().variations {
                 let prefix = format!("{}=", again.name());
                 assert!(!settings.iter().any(|it| it.starts_with(&prefix)), "{text}: {prefix}");
             }

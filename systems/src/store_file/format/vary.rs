@@ -171,7 +171,7 @@ client = "x"
             let store = StoreFileDefinition::open(&format!("{}{given}", path.display())).unwrap();
             let start = |it: &StoreFileDefinition| it.file.start.as_ref().unwrap().text();
             assert_eq!(start(&store), "./store 1s a { default = 5, max = 9, min = 1 }");
-            let variations = store.variations();
+            let variations = store.hunt_options().variations;
             assert!(variations[0].probability(0.0) < variations[1].probability(0.0));
             let expected = ["1s b c,d", "1s ", "1s 1.5", "1s true", "0ms a", "50ms a"];
             let extremes: Vec<_> = variations.iter().flat_map(Variation::extremes).collect();
@@ -183,7 +183,7 @@ client = "x"
                 assert!(start(&varied).starts_with(&format!("./store {expected} {{")), "{name}");
                 let client = |it: &StoreFileDefinition| it.file.client.as_ref().unwrap().text();
                 assert_eq!(client(&varied), client(&store));
-                let rest = varied.variations();
+                let rest = varied.hunt_options().variations;
                 assert!(rest.len() == 1 && !extreme.starts_with(rest[0].name()), "{name}");
             }
         }
