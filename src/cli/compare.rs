@@ -3,9 +3,9 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
+use anyhow::{anyhow, bail};
 use clap::Args;
 use rashomon_campaign::internal::options::repeatable;
-use rashomon_campaign::internal::runner::Failure;
 use rashomon_checker::internal::common::text::quote;
 use rashomon_harness::internal::directory::store_name::as_given;
 use rashomon_harness::internal::notes::note::Note;
@@ -126,7 +126,7 @@ const DEFAULT_TIME_LIMIT: Duration = Duration::from_secs(15);
 const DEFAULT_NODES: u16 = 5;
 
 /// Returns the cluster size closest to [`DEFAULT_NODES`] that all replicated `stores` support.
-fn common_size(stores: &[SelectedStore]) -> Result<u16, String> {
+fn common_size(stores: &[SelectedStore]) -> anyhow::Result<u16> {
     let sizes_of = |store: &SelectedStore| match store.0.nodes() {
         (_, usual) if store.0.properties().keeps_size => usual..=usual,
         (sizes, _) => sizes,
@@ -140,10 +140,10 @@ fn common_size(stores: &[SelectedStore]) -> Result<u16, String> {
     };
     let (needed, allowed) = (*needed.start(), *allowed.end());
     if needed > allowed {
-        return Err(format!(
+        bail!(
             "{large} needs {needed} nodes, but {small} runs with {allowed}: give both stores the \
              same number, with `count` in a store file or with --nodes"
-        ));
+        );
     }
     Ok(DEFAULT_NODES.clamp(needed, allowed))
 }
@@ -153,7 +153,7 @@ fn common_workload(
     requested: Option<&String>,
     stores: &[SelectedStore],
     candidates: &[Candidate],
-) -> Result<WorkloadName, Failure> {
+) -> anyhow::Result<WorkloadName> {
     let resolve = |name: &str| {
         let mut workloads = Vec::new();
         for (store, candidate) in stores.iter().zip(candidates) {
@@ -163,14 +163,13 @@ fn common_workload(
             workloads.push(workload);
         }
         match workloads[0] {
-            first if first.commands().is_some() => Err(
+            first if first.commands().is_some() => Err(anyhow!(
                 "compare measures operations, so it cannot run commands; use `rashomon campaign`"
-                    .into(),
-            ),
+            )),
             first if workloads.iter().any(|it| *it != first) => {
-                Err(format!("the stores define the workload {name} with different models").into())
+                Err(anyhow!("the stores define the workload {name} with different models"))
             }
-            first => Ok::<_, Failure>(first),
+            first => anyhow::Ok(first),
         }
     };
     let names = stores[0].0.properties().own_workloads.into_iter().map(|it| it.name);
@@ -183,7 +182,7 @@ fn common_workload(
     }
 }
 
-fn resolve_arguments(arguments: &CompareArguments) -> Result<Resolved, Failure> {
+fn resolve_arguments(arguments: &CompareArguments) -> anyhow::Result<Resolved> {
     let mut options = arguments.options.clone();
     options.split_stores();
     options.store.splice(..0, arguments.stores.iter().cloned());
@@ -196,7 +195,7 @@ fn resolve_arguments(arguments: &CompareArguments) -> Result<Resolved, Failure> 
     for selected in &stores {
         let name = selected.to_string();
         if candidates.iter().any(|known| known.profile.name == name) {
-            return Err(format!("the store {name} is listed twice").into());
+            bail!("the store {name} is listed twice");
         }
         let is_single_node = *selected.0.nodes().0.end() == 1;
         let store = Capabilities::of(&*selected.0, (!is_single_node).then_some(nodes))?;
@@ -212,33 +211,33 @@ fn resolve_arguments(arguments: &CompareArguments) -> Result<Resolved, Failure> 
     let time = *options.plan.time_limit.get_or_insert(DEFAULT_TIME_LIMIT);
     let request = options.request(&stores[0])?;
     if !(Duration::from_secs(1)..=Duration::from_secs(3600)).contains(&time) {
-        return Err("--time-limit must be between 1s and 1h".into());
+        bail!("--time-limit must be between 1s and 1h");
     }
     let runs =
         options.plan.seeds.as_ref().map_or(arguments.runs, |seeds| seeds.end() - seeds.start() + 1);
     if !(1..=100_000).contains(&runs) {
-        return Err("--runs or --seeds must give from 1 to 100000 runs".into());
+        bail!("--runs or --seeds must give from 1 to 100000 runs");
     }
     if let (Some(schedule), Some(largest)) =
         (&schedule, candidates.iter().max_by_key(|it| it.nodes))
     {
         check_schedule(schedule, &largest.profile, largest.nodes, time)?;
         if options.sim {
-            schedule.check_simulated().map_err(|why| format!("--schedule: {why}"))?;
+            schedule.check_simulated().map_err(|why| anyhow!("--schedule: {why}"))?;
         }
         capabilities.iter().try_for_each(|store| store.check_directives(schedule))?;
         Capabilities::check_faults_of_any(&capabilities, schedule)?;
     }
     let mut nemesis = match request.nemesis {
         Some(Nemesis::Kinds(kinds)) => kinds,
-        Some(_) => return Err("--nemesis swarm does not apply to `compare`; name the kinds".into()),
+        Some(_) => bail!("--nemesis swarm does not apply to `compare`; name the kinds"),
         None => FaultKinds([FaultKind::Partition].into()),
     };
     if nemesis.0.len() == FaultKind::ALL.len() {
         nemesis.0.remove(&FaultKind::Membership);
     }
     if nemesis.0.contains(&FaultKind::Membership) {
-        return Err("--nemesis membership: compare does not support membership changes".into());
+        bail!("--nemesis membership: compare does not support membership changes");
     }
     // Partitions are the default, and a store without links runs the default without faults.
     let is_supported = |kind: &&FaultKind| {
@@ -249,16 +248,17 @@ fn resolve_arguments(arguments: &CompareArguments) -> Result<Resolved, Failure> 
     // The command that repeats `--nemesis all` lists every kind except membership.
     let is_requested = schedule.is_none() && nemesis.0.len() < FaultKind::ALL.len() - 1;
     if let Some(kind) = nemesis.0.iter().find(|kind| is_requested && !is_supported(kind)) {
-        return Err(format!("--nemesis {}: not supported by any of the stores", kind.name()).into());
+        bail!("--nemesis {}: not supported by any of the stores", kind.name());
     }
     let timeouts =
         stores.iter().map(|store| store.0.properties().operation_timeout.as_millis() as u64);
     let longest = timeouts.fold(Plan::OPERATION_TIMEOUT_MS, u64::max);
     let random = FaultPlan::Drawn { kinds: nemesis.clone(), swarm: false, seed: 0, time, nodes };
+    let timed = random.schedule_at(request.nemesis_interval).map_err(anyhow::Error::msg)?;
     let shared = SharedPlan {
         workload,
         nemesis,
-        schedule: schedule.clone().or(random.schedule_at(request.nemesis_interval)?),
+        schedule: schedule.clone().or(timed),
         roam: request.roam,
         nodes,
         concurrency: request.concurrency,
@@ -271,7 +271,7 @@ fn resolve_arguments(arguments: &CompareArguments) -> Result<Resolved, Failure> 
     Ok(Resolved { shared, stores, candidates, capabilities, schedule, has_contention })
 }
 
-fn run_comparison(arguments: &CompareArguments, resolved: &Resolved) -> Result<Exit, Failure> {
+fn run_comparison(arguments: &CompareArguments, resolved: &Resolved) -> anyhow::Result<Exit> {
     let (options, Resolved { shared, candidates, has_contention, .. }) =
         (&arguments.options, resolved);
     heal::clean_up_earlier_runs(&arguments.out);
@@ -279,7 +279,7 @@ fn run_comparison(arguments: &CompareArguments, resolved: &Resolved) -> Result<E
     let directory = RunDir::create(&arguments.out, &name, SystemTime::now());
     let out = arguments.out.display();
     let directory =
-        directory.map_err(|error| format!("cannot create a directory in {out}: {error}"))?;
+        directory.map_err(|error| anyhow!("cannot create a directory in {out}: {error}"))?;
     let place = directory.path();
     let mode = if options.sim { Mode::Sim } else { Mode::Live };
     let mut missing_contention = Vec::new();
@@ -287,7 +287,7 @@ fn run_comparison(arguments: &CompareArguments, resolved: &Resolved) -> Result<E
         Mode::Sim => {
             let further = FurtherRuns { contention: *has_contention, probe: true };
             let simulated = simulate_all(shared, candidates, Some(place), further, Tuning::Default);
-            let (summaries, unsaved) = simulated.map_err(|error| error.to_string())?;
+            let (summaries, unsaved) = simulated?;
             unsaved.iter().for_each(|error| print_error(&**error, None));
             (summaries, if unsaved.is_empty() { Exit::Valid } else { Exit::Infrastructure })
         }
@@ -336,7 +336,7 @@ fn run_on_real_processes(
     Resolved { shared, stores, candidates, capabilities, has_contention, .. }: &Resolved,
     place: &Path,
     missing_contention: &mut Vec<String>,
-) -> Result<(Vec<StoreSummary>, Exit), Failure> {
+) -> anyhow::Result<(Vec<StoreSummary>, Exit)> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     let (signals, stop) = runtime.block_on(async { Signals::listen() });
     let (mut summaries, mut worst) = (Vec::new(), Exit::Valid);

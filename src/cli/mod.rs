@@ -325,7 +325,8 @@ fn parse_arguments(words: impl Iterator<Item = OsString>) -> Result<Arguments, c
         matches = parser.try_get_matches_from_mut(&words).map_err(in_file)?;
     }
     let name = matches.subcommand_name().unwrap_or_default();
-    scope::check(name, &scope::given(&parser, &matches)).map_err(invalid)?;
+    scope::check(name, &scope::given(&parser, &matches))
+        .map_err(|error| invalid(error.to_string()))?;
     arguments_of(&matches)
 }
 

@@ -2,7 +2,6 @@
 
 use clap::Args;
 use rashomon_builtin::settings::parse_store;
-use rashomon_campaign::internal::runner::Failure;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_simulator::internal::scenario::tuning::Tuning;
@@ -29,7 +28,7 @@ pub(super) struct TestArguments {
 
 impl TestArguments {
     /// Returns the store, the plan, and notes on what the plan leaves out.
-    pub(super) fn resolve(&self) -> Result<(SelectedStore, Plan, Vec<String>), Failure> {
+    pub(super) fn resolve(&self) -> anyhow::Result<(SelectedStore, Plan, Vec<String>)> {
         let store = self.options.stores()?.remove(0);
         let mut request = self.options.request(&store)?;
         request.trace_nodes = self.trace_nodes;

@@ -1,7 +1,7 @@
 //! `rashomon zoo`: searches for every planted bug in the simulator, and checks that harmless
 //! changes (controls) cause no false positives.
 
-use rashomon_campaign::internal::runner::{Environment, Failure, Unobserved};
+use rashomon_campaign::internal::runner::{Environment, Unobserved};
 use std::num::NonZeroU16;
 use std::time::Duration;
 
@@ -106,7 +106,7 @@ fn search_for_all_bugs(
     selected: &[(Store, &'static Mutant)],
     limits: SearchLimits,
     environment: &Environment<'_>,
-) -> Result<Vec<Report>, Failure> {
+) -> anyhow::Result<Vec<Report>> {
     let mut reports = Vec::new();
     for (number, (store, mutant)) in selected.iter().enumerate() {
         let report = hunt_until(*store, mutant, limits, environment)?;

@@ -6,6 +6,7 @@ use std::ops::ControlFlow;
 use std::path::Path;
 use std::{fs, thread};
 
+use anyhow::anyhow;
 use rashomon_harness::internal::coordinator::probe::log::ProbeLog;
 use rashomon_harness::internal::planning::capabilities::Capabilities;
 use rashomon_harness::judge::Judged;
@@ -26,8 +27,6 @@ pub(crate) const PAGE_FILE: &str = "comparison.html";
 /// The end of the name of a contention run's directory.
 pub(crate) const CONTENTION_SUFFIX: &str = "-contention";
 
-type Failure = Box<dyn std::error::Error + Send + Sync>;
-
 /// The runs that a simulated comparison makes for each seed, besides the measured one.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct FurtherRuns {
@@ -40,7 +39,7 @@ struct SeedRuns {
     measured: MeasuredRun,
     contention: Option<Judged>,
     probe: Option<ProbeLog>,
-    unsaved: Vec<Failure>,
+    unsaved: Vec<anyhow::Error>,
 }
 
 /// Simulates every run of every store in `candidates`. If the directory `place` is given, each
@@ -52,7 +51,7 @@ pub(crate) fn simulate_all(
     place: Option<&Path>,
     further: FurtherRuns,
     tuning: Tuning,
-) -> Result<(Vec<StoreSummary>, Vec<Failure>), Failure> {
+) -> anyhow::Result<(Vec<StoreSummary>, Vec<anyhow::Error>)> {
     let (mut summaries, mut unsaved) = (Vec::new(), Vec::new());
     let threads = thread::available_parallelism().map_or(1, usize::from);
     let directory_names =
@@ -66,13 +65,13 @@ pub(crate) fn simulate_all(
             let directory = |suffix| Some(place?.join(directory_name.clone() + suffix));
             let mut simulate = |plan: &Plan, suffix| {
                 let mut run =
-                    run_plan(&Stores, plan, tuning).map_err(|error| format!("{name}: {error}"))?;
+                    run_plan(&Stores, plan, tuning).map_err(|error| anyhow!("{name}: {error}"))?;
                 store
                     .comparison_waiver(plan)
                     .into_iter()
                     .for_each(|kind| run.judged.results.waive(kind));
                 unsaved.extend(directory(suffix).and_then(|dir| save_run(&mut run, &dir).err()));
-                Ok::<_, Failure>(run.judged)
+                anyhow::Ok(run.judged)
             };
             let plan = &shared.plan_of(candidate, seed);
             let measured = MeasuredRun::new(simulate(plan, "")?);
@@ -82,12 +81,12 @@ pub(crate) fn simulate_all(
                 contention.map(|plan| simulate(&plan, CONTENTION_SUFFIX)).transpose()?;
             let probe = if further.probe { probe_plan(plan, tuning)? } else { None };
             if let Some((log, directory)) = probe.as_ref().zip(directory("")) {
-                unsaved.extend(log.write(&RunDir::open(directory)).err().map(Failure::from));
+                unsaved.extend(log.write(&RunDir::open(directory)).err().map(anyhow::Error::from));
             }
             Ok(SeedRuns { measured, contention, probe, unsaved })
         };
         let mut summary = StoreSummary::new(candidate, shared.workload);
-        let add = |result: Result<SeedRuns, Failure>| match result {
+        let add = |result: anyhow::Result<SeedRuns>| match result {
             Ok(runs) => {
                 summary.add_with_contention(runs.measured, runs.contention.as_ref());
                 summary.add_probe(runs.probe.as_ref());
@@ -106,7 +105,7 @@ pub(crate) fn simulate_all(
     Ok((summaries, unsaved))
 }
 
-fn save_run(run: &mut CheckedRun, directory: &Path) -> Result<(), Failure> {
+fn save_run(run: &mut CheckedRun, directory: &Path) -> anyhow::Result<()> {
     fs::create_dir_all(directory)?;
     let directory = RunDir::open(directory);
     run.write_into(&directory)?;

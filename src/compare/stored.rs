@@ -6,6 +6,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use anyhow::{Context, anyhow, bail};
 use rashomon_checker::VerdictKind;
 use rashomon_checker::internal::history::read::{ReadOptions, load_file};
 use rashomon_checker::verdict::Guarantees;
@@ -26,8 +27,6 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 
 use super::{DATA_FILE, FurtherRuns, simulate_all};
-
-type Failure = Box<dyn std::error::Error>;
 
 /// The fields of `comparison.json` that identify its runs.
 #[derive(Deserialize)]
@@ -68,9 +67,9 @@ struct StoredRun {
 
 impl StoredComparison {
     /// Reads the comparison in the directory `place`.
-    pub(crate) fn read(place: &Path) -> Result<Self, Failure> {
+    pub(crate) fn read(place: &Path) -> anyhow::Result<Self> {
         let path = place.join(DATA_FILE);
-        let failed = |why: &dyn std::fmt::Display| format!("cannot read {}: {why}", path.display());
+        let failed = |why: &dyn std::fmt::Display| anyhow!("cannot read {}: {why}", path.display());
         let json = fs::read(&path).map_err(|error| failed(&error))?;
         let stored = migrate::from_json(&json, migrate::comparison::upgrade);
         let mut stored: Self = stored.map_err(|error| failed(&error))?;
@@ -81,7 +80,7 @@ impl StoredComparison {
             && plan.nodes > 0
             && !stored.standings.is_empty();
         if !is_possible {
-            return Err(failed(&"no `rashomon compare` command has this plan").into());
+            return Err(failed(&"no `rashomon compare` command has this plan"));
         }
         migrate::comparison::upgrade_digest(&mut stored.digest, &|spell| plan.digest_with(spell));
         Ok(stored)
@@ -103,7 +102,7 @@ impl StoredComparison {
     }
 
     /// Computes the comparison again. Fails if a run is missing and cannot be simulated.
-    pub(crate) fn rebuild(&self, place: &Path) -> Result<Comparison, Failure> {
+    pub(crate) fn rebuild(&self, place: &Path) -> anyhow::Result<Comparison> {
         let mut runs = self.standings.iter().flat_map(StoredSummary::all_runs);
         let has_all_runs = runs.all(|run| run.directory_in(place).is_some());
         let summaries = if has_all_runs || self.manner == Mode::Live {
@@ -114,7 +113,7 @@ impl StoredComparison {
         };
         let mut stores = summaries.iter().zip(&self.standings);
         if let Some((store, _)) = stores.find(|(store, stored)| store.verdict != stored.verdict) {
-            return Err(format!("the runs of {} no longer give its verdict", store.name).into());
+            bail!("the runs of {} no longer give its verdict", store.name);
         }
         let comparison =
             Comparison::new(self.manner, self.plan.clone(), self.reproduce.clone(), summaries);
@@ -126,9 +125,9 @@ impl StoredComparison {
         })
     }
 
-    fn simulate(&self, place: &Path) -> Result<Vec<StoreSummary>, Failure> {
+    fn simulate(&self, place: &Path) -> anyhow::Result<Vec<StoreSummary>> {
         if self.plan.digest() != self.digest {
-            return Err("some runs are not stored, and this build would simulate others".into());
+            bail!("some runs are not stored, and this build would simulate others");
         }
         let mut candidates = Vec::new();
         for store in &self.standings {
@@ -143,7 +142,7 @@ impl StoredComparison {
         };
         let tuning = if self.has_random_settings { Tuning::Unmarked } else { Tuning::Default };
         let simulated = simulate_all(&self.plan, &candidates, None, further, tuning);
-        let (mut summaries, _) = simulated.map_err(|error| error.to_string())?;
+        let (mut summaries, _) = simulated?;
         for (summary, stored) in summaries.iter_mut().zip(&self.standings) {
             let lines = summary.runs.iter_mut().chain(&mut summary.contention_runs);
             for (line, run) in lines.zip(stored.all_runs()) {
@@ -159,11 +158,11 @@ impl StoredSummary {
         self.runs.iter().chain(&self.contention_runs)
     }
 
-    fn load(&self, shared: &SharedPlan, place: &Path) -> Result<StoreSummary, Failure> {
+    fn load(&self, shared: &SharedPlan, place: &Path) -> anyhow::Result<StoreSummary> {
         // A stored plan does not say which operations of a store's own workload are reads.
         let mut workload = shared.workload;
         if let Some(mut own) = workload.custom().cloned() {
-            own.reads = self.own_reads.clone().ok_or("the workload's reads were not recorded")?;
+            own.reads = self.own_reads.clone().context("the workload's reads were not recorded")?;
             workload = own.into();
         }
         let mut summary = None;
@@ -181,7 +180,7 @@ impl StoredSummary {
             summary.add_with_contention(MeasuredRun::new(judged), contention.as_ref());
             summary.add_probe(probe.as_ref());
         }
-        Ok(summary.ok_or_else(|| format!("{} has no runs", self.name))?.finished(shared))
+        Ok(summary.with_context(|| format!("{} has no runs", self.name))?.finished(shared))
     }
 }
 
@@ -192,8 +191,8 @@ impl StoredRun {
         RunDir::open(&directory).results().is_file().then_some(directory)
     }
 
-    fn load(&self, store: &str, place: &Path) -> Result<Judged, Failure> {
-        let missing = || format!("a run of {store} with seed {} is missing", self.seed);
+    fn load(&self, store: &str, place: &Path) -> anyhow::Result<Judged> {
+        let missing = || anyhow!("a run of {store} with seed {} is missing", self.seed);
         let directory = RunDir::open(self.directory_in(place).ok_or_else(missing)?);
         let mut results = Results::read(&directory)?.ok_or_else(missing)?;
         directory.path().clone_into(&mut results.run);

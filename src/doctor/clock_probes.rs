@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
+use anyhow::bail;
 use rashomon_nemesis::internal::inject::clock::ProcessClock;
 use rashomon_nemesis::internal::os::journal::CleanupJournal;
 
 use super::process_probes::start_idle_process;
-use super::{Area, ProbeReport, ProbeResult, fail};
+use super::{Area, ProbeReport, ProbeResult};
 
 pub(super) async fn run_probes(journal: &CleanupJournal) -> Vec<ProbeReport> {
     vec![ProbeReport::of(Area::Clocks, "clock-jump, clock-drift", probe_clock_jump(journal).await)]
@@ -15,7 +16,7 @@ pub(super) async fn run_probes(journal: &CleanupJournal) -> Vec<ProbeReport> {
 async fn probe_clock_jump(journal: &CleanupJournal) -> ProbeResult {
     const HOUR_NS: i64 = 3_600_000_000_000;
     let mut process = start_idle_process(journal)?;
-    let Some(pid) = process.pid() else { return fail("the test process exited immediately") };
+    let Some(pid) = process.pid() else { bail!("the test process exited immediately") };
     // Wait for the child to call `exec`, which would reset a modified clock.
     tokio::time::sleep(Duration::from_millis(50)).await;
     let mut clock = ProcessClock::of(pid)?;
@@ -25,9 +26,9 @@ async fn probe_clock_jump(journal: &CleanupJournal) -> ProbeResult {
     let after_reset = clock.ahead_ns()?;
     process.kill().await?;
     if ahead < HOUR_NS / 2 || after_reset != 0 {
-        return fail(format!(
+        bail!(
             "the clock was {ahead} ns ahead after a 1 h jump, and {after_reset} ns after a reset"
-        ));
+        );
     }
     Ok("a process's clock jumped an hour ahead, and was reset".to_owned())
 }

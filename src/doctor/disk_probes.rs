@@ -5,6 +5,7 @@ use std::fs::{self, File};
 use std::io::{ErrorKind, Write};
 use std::path::Path;
 
+use anyhow::{anyhow, bail};
 use rashomon_nemesis::internal::inject::disk::DiskError;
 use rashomon_nemesis::internal::inject::disk::fsync_faults::{FsyncFault, FsyncInjector};
 use rashomon_nemesis::internal::inject::disk::volume::Volume;
@@ -12,7 +13,7 @@ use rashomon_nemesis::internal::os::journal::CleanupJournal;
 
 use super::process_probes::start_idle_process;
 use super::scratch_dir::ScratchDir;
-use super::{Area, Failure, ProbeReport, ProbeResult, fail};
+use super::{Area, ProbeReport, ProbeResult};
 
 pub(super) async fn run_probes(scratch: &ScratchDir) -> Vec<ProbeReport> {
     let (path, journal) = (scratch.path().to_owned(), scratch.journal().clone());
@@ -42,7 +43,7 @@ pub(super) async fn run_probes(scratch: &ScratchDir) -> Vec<ProbeReport> {
 fn append_requirements_to_error(probe: ProbeResult, needs: &str) -> ProbeResult {
     probe.map_err(|error| match error.downcast_ref() {
         Some(DiskError::Missing { .. } | DiskError::Root { .. }) => error,
-        _ => format!("{error}; needs {needs}").into(),
+        _ => anyhow!("{error}; needs {needs}"),
     })
 }
 
@@ -60,7 +61,7 @@ fn probe_volume_faults(scratch: &Path, journal: &CleanupJournal) -> ProbeResult 
     volume.cut_power()?;
     volume.restore_power()?;
     if fs::read(path.join("kept"))? != b"kept" || path.join("lost").exists() {
-        return fail("a simulated power loss kept unsynced data or lost synced data");
+        bail!("a simulated power loss kept unsynced data or lost synced data");
     }
     volume.freeze()?;
     volume.thaw()?;
@@ -76,18 +77,18 @@ fn probe_volume_faults(scratch: &Path, journal: &CleanupJournal) -> ProbeResult 
 }
 
 /// Checks that a write to `volume` fails with `kind`.
-fn expect_write_error(volume: &Volume, kind: ErrorKind) -> Result<(), Failure> {
+fn expect_write_error(volume: &Volume, kind: ErrorKind) -> anyhow::Result<()> {
     match fs::write(volume.path().join("more"), [0; 1 << 16]) {
         Err(error) if error.kind() == kind => Ok(()),
         Err(error) => Err(error.into()),
-        Ok(()) => fail(format!("a write succeeded, but should have failed with: {kind}")),
+        Ok(()) => Err(anyhow!("a write succeeded, but should have failed with: {kind}")),
     }
 }
 
 /// Checks that a process can be traced, which fsync faults require.
 async fn probe_fsync_faults(journal: &CleanupJournal) -> ProbeResult {
     let mut process = start_idle_process(journal)?;
-    let Some(pid) = process.pid() else { return fail("the test process exited immediately") };
+    let Some(pid) = process.pid() else { bail!("the test process exited immediately") };
     let journal = journal.clone();
     let held = tokio::task::spawn_blocking(move || {
         FsyncInjector::attach(pid, FsyncFault::Failing, &journal)?.release()

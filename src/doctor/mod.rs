@@ -19,6 +19,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use anyhow::anyhow;
 use rashomon_harness::system::System;
 use rashomon_nemesis::internal::os::tool::Tool;
 use serde::{Deserialize, Serialize};
@@ -28,11 +29,8 @@ use scratch_dir::ScratchDir;
 /// The label of the report about what only namespaces allow. It is present only if they are missing.
 pub(crate) const MOUNTS: &str = "images, Compose files, host names";
 
-/// The reason that a fault does not work.
-pub(crate) type Failure = Box<dyn std::error::Error + Send + Sync>;
-
 /// The result of trying a fault: a description of the observed effect, or the failure.
-pub(crate) type ProbeResult = Result<String, Failure>;
+pub(crate) type ProbeResult = anyhow::Result<String>;
 
 /// A group of faults that share a target and an injection mechanism.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -121,7 +119,7 @@ impl ProbeReport {
 ///
 /// # Errors
 /// Fails if the scratch directory cannot be created.
-pub(crate) async fn examine(stop: &AtomicBool) -> Result<Diagnosis, Failure> {
+pub(crate) async fn examine(stop: &AtomicBool) -> anyhow::Result<Diagnosis> {
     let scratch = ScratchDir::create()?;
     let kernel = std::fs::read_to_string("/proc/sys/kernel/osrelease").ok();
     #[cfg(unix)]
@@ -153,7 +151,7 @@ async fn run_linux_probes(
     _stop: &AtomicBool,
 ) -> Vec<ProbeReport> {
     let areas = [Area::Hosts, Area::HostsAsRoot, Area::Clocks, Area::Disks];
-    let linux = |area| ProbeReport::of(area, "all", Err("needs Linux".into()));
+    let linux = |area| ProbeReport::of(area, "all", Err(anyhow!("needs Linux")));
     areas.map(linux).into()
 }
 
@@ -188,7 +186,7 @@ pub(crate) fn prevents_runs(report: &ProbeReport) -> bool {
 pub(crate) fn find_program(system: &dyn System) -> Option<ProbeReport> {
     let requirements = system.requirements();
     let probe = match requirements.program {
-        Ok(None) => Err(Tool::installation_advice(&requirements.missing_programs)?.into()),
+        Ok(None) => Err(anyhow!(Tool::installation_advice(&requirements.missing_programs)?)),
         Ok(Some(program)) => Ok(format!("{}{}", program.display(), version_suffix(&program))),
         Err(error) => Err(error.into()),
     };
@@ -201,10 +199,4 @@ fn version_suffix(program: &Path) -> String {
     let output = output.map(|it| it.stdout).unwrap_or_default();
     let output = String::from_utf8_lossy(&output);
     output.lines().next().map_or(String::new(), |line| format!(", {line}"))
-}
-
-/// Returns an error with `message`.
-#[cfg(target_os = "linux")]
-pub(crate) fn fail<T>(message: impl Into<String>) -> Result<T, Failure> {
-    Err(message.into().into())
 }

@@ -7,6 +7,7 @@ use std::process::{Command, Output, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use anyhow::{anyhow, bail};
 use rashomon_nemesis::internal::inject::hosts::command_host::CommandHost;
 use rashomon_nemesis::internal::inject::hosts::command_host::published_ports::PublishedPort;
 use rashomon_nemesis::internal::inject::hosts::loopback::protection::Protection;
@@ -20,7 +21,7 @@ use rashomon_nemesis::internal::os::journal::identity::Identity;
 use rashomon_nemesis::{Action, Node};
 
 use super::user_namespaces::check_namespaces;
-use super::{Area, Failure, MOUNTS, ProbeReport, ProbeResult, fail};
+use super::{Area, MOUNTS, ProbeReport, ProbeResult};
 
 const N1: Node = Node(1);
 const N2: Node = Node(2);
@@ -36,7 +37,7 @@ pub(super) async fn run_probes(
     journal: &CleanupJournal,
     stop: &AtomicBool,
 ) -> Vec<ProbeReport> {
-    let probe_in = async |area, inside, sandbox: Result<Command, Failure>| {
+    let probe_in = async |area, inside, sandbox: anyhow::Result<Command>| {
         let reports = match sandbox {
             Ok(sandbox) => run_in_sandbox(sandbox, inside, journal, stop).await,
             Err(error) => Err(error),
@@ -51,10 +52,10 @@ pub(super) async fn run_probes(
     if let Err(remedy) = check_namespaces(sandbox) {
         let (command, _guard) = match sandbox_without_namespaces(&program) {
             Ok((command, guard)) => (Ok(command), Some(guard)),
-            Err(error) => (fail(format!("{remedy}; and without namespaces: {error}")), None),
+            Err(error) => (Err(anyhow!("{remedy}; and without namespaces: {error}")), None),
         };
         reports.extend(probe_in(Area::Hosts, "hosts", command).await);
-        reports.push(ProbeReport::of(Area::Hosts, MOUNTS, fail(remedy)));
+        reports.push(ProbeReport::of(Area::Hosts, MOUNTS, Err(anyhow!(remedy))));
     } else {
         reports.extend(probe_in(Area::Hosts, "hosts", sandbox(&program).map_err(Into::into)).await);
     }
@@ -62,10 +63,10 @@ pub(super) async fn run_probes(
         let as_root = match root {
             // Root uses a sandbox too, so that the probes leave nothing behind and do not touch the
             // machine's network.
-            true => privileged_sandbox(&program).map_err(Failure::from),
-            false => {
-                fail("needs root (optional: the same faults also run in a sandbox without root)")
-            }
+            true => privileged_sandbox(&program).map_err(anyhow::Error::from),
+            false => Err(anyhow!(
+                "needs root (optional: the same faults also run in a sandbox without root)"
+            )),
         };
         reports.extend(probe_in(Area::HostsAsRoot, "hosts-as-root", as_root).await);
     }
@@ -77,7 +78,7 @@ async fn run_in_sandbox(
     inside: &str,
     journal: &CleanupJournal,
     stop: &AtomicBool,
-) -> Result<Vec<ProbeReport>, Failure> {
+) -> anyhow::Result<Vec<ProbeReport>> {
     let mut command = tokio::process::Command::from(sandbox);
     command.args(["doctor", "--inside", inside]).envs(journal.mark());
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -97,7 +98,7 @@ async fn run_in_sandbox(
     };
     match serde_json::from_slice(&output.stdout) {
         Ok(reports) => Ok(reports),
-        Err(_) => fail(error_output(&output)),
+        Err(_) => Err(anyhow!(error_output(&output))),
     }
 }
 
@@ -132,7 +133,7 @@ pub(super) async fn probe_all(area: Area) -> Vec<ProbeReport> {
         }
         Err(error) => {
             let needs = "needs root, and permission to create network namespaces and bridges";
-            return vec![ProbeReport::of(area, "all", fail(format!("{error}; {needs}")))];
+            return vec![ProbeReport::of(area, "all", Err(anyhow!("{error}; {needs}")))];
         }
     };
     let kind = if has_namespaces() { "network namespaces" } else { "loopback addresses" };
@@ -150,7 +151,7 @@ pub(super) async fn probe_all(area: Area) -> Vec<ProbeReport> {
         }
         let protection = Protection::of_machine();
         let said = describe_protection(protection).to_owned();
-        let result = if protection == Protection::None { fail(said) } else { Ok(said) };
+        let result = if protection == Protection::None { Err(anyhow!(said)) } else { Ok(said) };
         reports.push(ProbeReport::of(area, "confine", result));
         return reports;
     }
@@ -167,7 +168,7 @@ pub(super) async fn probe_all(area: Area) -> Vec<ProbeReport> {
 fn with_requirement(result: ProbeResult, kernel: &str) -> ProbeResult {
     result.map_err(|error| match error.downcast_ref() {
         Some(HostsError::Missing { .. }) => error,
-        _ => format!("{error}; the kernel needs {kernel}").into(),
+        _ => anyhow!("{error}; the kernel needs {kernel}"),
     })
 }
 
@@ -199,7 +200,7 @@ const PROBES: [(&str, &str, &str, FaultObserver); 7] = [
 
 async fn inject_and_observe(hosts: &mut Hosts, line: &str, probe: FaultObserver) -> ProbeResult {
     let mut endpoints = LinkEndpoints::open(hosts)?;
-    let Action::Link(fault, links) = line.parse()? else { return fail("not a network fault") };
+    let Action::Link(fault, links) = line.parse()? else { bail!("not a network fault") };
     let injected = hosts.inject(fault, &links).await;
     let observed = match injected {
         Ok(()) => probe(&mut endpoints, hosts),
@@ -208,7 +209,7 @@ async fn inject_and_observe(hosts: &mut Hosts, line: &str, probe: FaultObserver)
     hosts.heal().await?;
     let observed = observed?;
     if endpoints.count_delivered(hosts, 1, ARRIVAL_TIMEOUT, false)? == 0 {
-        return fail(format!("{observed}; but no packet arrived after the fault was healed"));
+        bail!("{observed}; but no packet arrived after the fault was healed");
     }
     Ok(observed)
 }
@@ -222,7 +223,7 @@ struct LinkEndpoints {
 }
 
 impl LinkEndpoints {
-    fn open(hosts: &Hosts) -> Result<Self, Failure> {
+    fn open(hosts: &Hosts) -> anyhow::Result<Self> {
         let bind = |node| hosts.within(node, || UdpSocket::bind((hosts.address(node), 0)));
         let listener = hosts.within(N2, || TcpListener::bind((hosts.address(N2), 0)))??;
         let address = listener.local_addr()?;
@@ -246,7 +247,7 @@ impl LinkEndpoints {
         count: u32,
         timeout: Duration,
         reverse: bool,
-    ) -> Result<u32, Failure> {
+    ) -> anyhow::Result<u32> {
         let (from, to) = if reverse { (&self.far, &self.near) } else { (&self.near, &self.far) };
         let (target, mut arrived) = (to.local_addr()?, 0);
         to.set_read_timeout(Some(timeout))?;
@@ -268,7 +269,7 @@ fn observe_cut(endpoints: &mut LinkEndpoints, hosts: &Hosts) -> ProbeResult {
         (0, 10) => {
             Ok("10 of 10 packets were dropped, and 0 of 10 in the reverse direction".to_owned())
         }
-        _ => fail(format!("{forward} of 10 packets arrived, and {reverse} of 10 in reverse")),
+        _ => Err(anyhow!("{forward} of 10 packets arrived, and {reverse} of 10 in reverse")),
     }
 }
 
@@ -276,7 +277,7 @@ fn observe_packet_loss(endpoints: &mut LinkEndpoints, hosts: &Hosts) -> ProbeRes
     let lost = 100 - endpoints.count_delivered(hosts, 100, SILENCE_TIMEOUT, false)?;
     match lost {
         1..100 => Ok(format!("{lost} of 100 packets were dropped (target: 50%)")),
-        _ => fail(format!("{lost} of 100 packets were dropped (target: 50%)")),
+        _ => Err(anyhow!("{lost} of 100 packets were dropped (target: 50%)")),
     }
 }
 
@@ -288,10 +289,10 @@ fn observe_half_open(endpoints: &mut LinkEndpoints, _: &Hosts) -> ProbeResult {
     let open = read.is_err_and(|error| error.kind() == std::io::ErrorKind::WouldBlock);
     match (open, gone) {
         (true, true) => Ok("a connection was half-open: closed at one end only".to_owned()),
-        (false, _) => {
-            fail("the connection is not half-open: the end that should stay open was closed")
-        }
-        (true, false) => fail("`ss -K` did not close its end of the connection"),
+        (false, _) => Err(anyhow!(
+            "the connection is not half-open: the end that should stay open was closed"
+        )),
+        (true, false) => Err(anyhow!("`ss -K` did not close its end of the connection")),
     }
 }
 
@@ -300,20 +301,20 @@ fn observe_delay(endpoints: &mut LinkEndpoints, hosts: &Hosts) -> ProbeResult {
     for _ in 0..5 {
         let start = Instant::now();
         if endpoints.count_delivered(hosts, 1, ARRIVAL_TIMEOUT, false)? == 0 {
-            return fail("a packet was dropped instead of delayed");
+            bail!("a packet was dropped instead of delayed");
         }
         times.push(start.elapsed());
     }
     times.sort();
     let ms = times[2].as_secs_f64() * 1e3;
     let observed = format!("packets took {ms:.1} ms (target: 40 ms)");
-    if ms >= 40.0 { Ok(observed) } else { fail(observed) }
+    if ms >= 40.0 { Ok(observed) } else { Err(anyhow!(observed)) }
 }
 
 fn observe_hold(endpoints: &mut LinkEndpoints, hosts: &Hosts) -> ProbeResult {
     match endpoints.count_delivered(hosts, 1, SILENCE_TIMEOUT, false)? {
         0 => Ok("a packet was held, and delivery resumed after healing".to_owned()),
-        _ => fail("a packet was delivered instead of held"),
+        _ => Err(anyhow!("a packet was delivered instead of held")),
     }
 }
 
@@ -321,7 +322,7 @@ fn observe_bandwidth_limit(endpoints: &mut LinkEndpoints, _: &Hosts) -> ProbeRes
     let start = Instant::now();
     let mut received = vec![0; 100_000];
     let LinkEndpoints { stream, accepted, .. } = endpoints;
-    std::thread::scope(|scope| -> Result<(), Failure> {
+    std::thread::scope(|scope| -> anyhow::Result<()> {
         let sent = scope.spawn(|| stream.write_all(&vec![0; 100_000]));
         accepted.read_exact(&mut received)?;
         sent.join().unwrap_or(Ok(()))?;
@@ -329,7 +330,7 @@ fn observe_bandwidth_limit(endpoints: &mut LinkEndpoints, _: &Hosts) -> ProbeRes
     })?;
     let ms = start.elapsed().as_secs_f64() * 1e3;
     let observed = format!("100 kB took {ms:.0} ms (target: 200 kB/s)");
-    if ms >= 250.0 { Ok(observed) } else { fail(observed) }
+    if ms >= 250.0 { Ok(observed) } else { Err(anyhow!(observed)) }
 }
 
 fn observe_reset(endpoints: &mut LinkEndpoints, _: &Hosts) -> ProbeResult {
@@ -338,6 +339,6 @@ fn observe_reset(endpoints: &mut LinkEndpoints, _: &Hosts) -> ProbeResult {
         Err(error) if error.kind() == std::io::ErrorKind::ConnectionReset => {
             Ok("a connection was reset when the next message was sent on it".to_owned())
         }
-        _ => fail("a connection was not reset when the next message was sent on it"),
+        _ => Err(anyhow!("a connection was not reset when the next message was sent on it")),
     }
 }

@@ -3,12 +3,13 @@
 
 use std::time::Duration;
 
+use anyhow::bail;
 use rashomon_nemesis::Node;
 use rashomon_nemesis::internal::inject::link::Links;
 use rashomon_nemesis::internal::inject::processes::process::{Launch, NodeProcess};
 use rashomon_nemesis::internal::os::journal::CleanupJournal;
 
-use super::{Area, Failure, ProbeReport, ProbeResult};
+use super::{Area, ProbeReport, ProbeResult};
 
 pub(super) async fn run_probes(journal: &CleanupJournal) -> Vec<ProbeReport> {
     let links = "cut, hold, slow, lose, limit, reset, half-open";
@@ -37,7 +38,7 @@ async fn probe_proxies() -> ProbeResult {
 
 /// Starts an idle process. It blocks reading a pipe from this process, so it exits when this
 /// process does.
-pub(super) fn start_idle_process(journal: &CleanupJournal) -> Result<NodeProcess, Failure> {
+pub(super) fn start_idle_process(journal: &CleanupJournal) -> anyhow::Result<NodeProcess> {
     let launch = Launch {
         program: "cat".into(),
         args: Vec::new(),
@@ -52,7 +53,7 @@ async fn probe_signals(journal: &CleanupJournal) -> ProbeResult {
     let sent = [("SIGSTOP", process.pause().await?), ("SIGCONT", process.resume()?)];
     for (signal, was_sent) in sent {
         if !was_sent {
-            return Err(format!("the test process exited before it could be sent {signal}").into());
+            bail!("the test process exited before it could be sent {signal}");
         }
     }
     tokio::time::timeout(Duration::from_secs(10), process.kill()).await??;

@@ -12,8 +12,6 @@ use rashomon_nemesis::internal::inject::heal::{HealError, heal};
 use rashomon_nemesis::internal::os::journal::CleanupJournal;
 use rashomon_nemesis::internal::os::journal::identity::Identity;
 
-use super::Failure;
-
 const DIRECTORY_PREFIX: &str = "rashomon-doctor-";
 
 /// This process's scratch directory. It is removed on drop, unless its cleanup journal still
@@ -25,7 +23,7 @@ pub(super) struct ScratchDir {
 }
 
 impl ScratchDir {
-    pub(super) fn create() -> Result<Self, Failure> {
+    pub(super) fn create() -> anyhow::Result<Self> {
         let Identity { pid, began } = Identity::own();
         let prefix = format!("{DIRECTORY_PREFIX}{pid}-{}-", began.unwrap_or_default());
         let mut builder = tempfile::Builder::new();

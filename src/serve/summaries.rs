@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use rashomon_campaign::internal::runner::Failure;
+use anyhow::{Context, anyhow};
 use rashomon_campaign::internal::runner::page::render_page;
 use rashomon_campaign::internal::runner::reported::applied_issues;
 use rashomon_campaign::internal::runner::stored::Stored;
@@ -84,11 +84,11 @@ pub(super) fn page(directory: &Path) -> Option<String> {
     Some(render_page(directory, &view, &stored, Stage::Finished))
 }
 
-fn read_campaign(directory: &Path) -> Result<(Stored, Summary, SummaryView), Failure> {
+fn read_campaign(directory: &Path) -> anyhow::Result<(Stored, Summary, SummaryView)> {
     let directories = logs_in(directory);
-    let mut loaded = Loaded::read(directories.first().ok_or("the logs are gone")?)?;
+    let mut loaded = Loaded::read(directories.first().context("the logs are gone")?)?;
     for shard in &directories[1..] {
-        loaded.add(Loaded::read(shard)?).map_err(|plans| plans.join(" differs from "))?;
+        loaded.add(Loaded::read(shard)?).map_err(|plans| anyhow!(plans.join(" differs from ")))?;
     }
     let (stored, mut summary) = Stored::read_all(loaded, &directories, applied_issues(directory)?)?;
     let view = stored.view(&mut summary, &directories, directory);

@@ -3,8 +3,8 @@
 use std::io;
 use std::path::Path;
 
+use anyhow::anyhow;
 use rashomon_campaign::internal::output;
-use rashomon_campaign::internal::runner::Failure;
 use rashomon_campaign::internal::runner::minimised::{DIRECTORY, describe, replay_command};
 use rashomon_campaign::internal::runner::simulated::MinimisingTask;
 use rashomon_harness::internal::text::text_file;
@@ -24,7 +24,7 @@ const TRIES_MAX: usize = 5_000;
 pub(super) fn minimise(
     settings: &Settings,
     task: &MinimisingTask<'_>,
-) -> Option<Result<MinimisedRun, Failure>> {
+) -> Option<anyhow::Result<MinimisedRun>> {
     let record = &task.line.record;
     let evidence = task.line.evidence.as_ref()?;
     let scenario = Scenario::generate(record.seed, settings);
@@ -59,7 +59,7 @@ pub(super) fn minimise(
     let saved =
         save_report(&mut run, task.directory, &(task.name.to_owned() + MinimisedRun::SUFFIX));
     let saved = saved.and_then(|()| Ok(save(&result, &run.scenario, &file, task.directory)?));
-    let failed = |error| format!("cannot write {}: {error}", file.display()).into();
+    let failed = |error| anyhow!("cannot write {}: {error}", file.display());
     Some(saved.map(|()| result).map_err(failed))
 }
 

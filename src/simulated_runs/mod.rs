@@ -5,9 +5,9 @@ mod minimised;
 use std::path::Path;
 
 use rashomon_campaign::internal::output;
+use rashomon_campaign::internal::runner::Observer;
 use rashomon_campaign::internal::runner::records::{record_with_error, record_with_verdict};
 use rashomon_campaign::internal::runner::simulated::{MinimisingTask, SimulatedJob};
-use rashomon_campaign::internal::runner::{Failure, Observer};
 use rashomon_checker::internal::common::text::quote;
 use rashomon_harness::internal::events::fault_log::SEQUENCE;
 use rashomon_harness::internal::judge::signature::Signature;
@@ -66,11 +66,11 @@ impl SimulatedJob for Simulated {
         Line { record, evidence: Some(evidence) }
     }
 
-    fn save_report(&self, seed: u64, directory: &Path, name: &str) -> Result<(), Failure> {
+    fn save_report(&self, seed: u64, directory: &Path, name: &str) -> anyhow::Result<()> {
         save_report(&mut run_seed(&self.settings, seed, RecordOptions::NOTHING)?, directory, name)
     }
 
-    fn minimise(&self, task: &MinimisingTask<'_>) -> Option<Result<MinimisedRun, Failure>> {
+    fn minimise(&self, task: &MinimisingTask<'_>) -> Option<anyhow::Result<MinimisedRun>> {
         minimised::minimise(&self.settings, task)
     }
 }
@@ -101,7 +101,7 @@ pub(crate) fn simulate_plan(
 }
 
 /// Writes the files and the report of `run` into a new directory in `parent`.
-fn save_simulated_run(run: &mut CheckedRun, parent: &Path) -> Result<RunDir, Failure> {
+fn save_simulated_run(run: &mut CheckedRun, parent: &Path) -> anyhow::Result<RunDir> {
     let directory = run.write(parent)?;
     let scenario = directory.path().join("scenario.toml");
     run.judged.results.reproduce = format!("rashomon sim --scenario {}", quote(scenario.display()));
@@ -110,7 +110,7 @@ fn save_simulated_run(run: &mut CheckedRun, parent: &Path) -> Result<RunDir, Fai
 }
 
 /// Writes the files and the report of `run` into the subdirectory `name` of `directory`.
-fn save_report(run: &mut CheckedRun, directory: &Path, name: &str) -> Result<(), Failure> {
+fn save_report(run: &mut CheckedRun, directory: &Path, name: &str) -> anyhow::Result<()> {
     run.add_messages(&Stores)?;
     output::create_directory_inside(directory, name)?;
     let place = RunDir::open(directory.join(name));

@@ -12,7 +12,7 @@ pub(crate) mod table;
 #[cfg(test)]
 mod tests;
 
-use rashomon_campaign::internal::runner::{Environment, Failure};
+use rashomon_campaign::internal::runner::Environment;
 use std::num::NonZeroU16;
 use std::time::{Duration, Instant};
 
@@ -181,7 +181,7 @@ pub(crate) fn hunt_until(
     mutant: &Mutant,
     limits: SearchLimits,
     environment: &Environment<'_>,
-) -> Result<Report, Failure> {
+) -> anyhow::Result<Report> {
     let settings = settings(store, mutant, limits.run);
     let started = Instant::now();
     let last = if mutant.is_control() { limits.control_seeds } else { u64::MAX / 2 };

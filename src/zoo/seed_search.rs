@@ -3,9 +3,9 @@
 use std::num::NonZeroU16;
 use std::time::Duration;
 
+use rashomon_campaign::internal::runner::Environment;
 use rashomon_campaign::internal::runner::campaign::{Campaign, CampaignSettings};
 use rashomon_campaign::internal::runner::jobs::{Job, JobKind};
-use rashomon_campaign::internal::runner::{Environment, Failure};
 use rashomon_search::campaign::plan::Part;
 use rashomon_search::triage::coverage::Coverage;
 use rashomon_search::triage::evidence::{Evidence, Line};
@@ -57,7 +57,7 @@ impl SeedSearch<'_> {
         + Send
         + Sync
         + 'static,
-    ) -> Result<SeedSearchResult<T>, Failure> {
+    ) -> anyhow::Result<SeedSearchResult<T>> {
         if self.last == 0 {
             return Ok(SeedSearchResult { tried: 0, virtual_ns: 0, caught: None });
         }

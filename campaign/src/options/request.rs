@@ -2,6 +2,7 @@
 
 use std::ops::RangeInclusive;
 
+use anyhow::{anyhow, bail};
 use rashomon_checker::consistency::Clocks;
 use rashomon_checker::verdict::Guarantees;
 use rashomon_harness::internal::planning::request;
@@ -12,7 +13,6 @@ use rashomon_harness::system::System;
 use rashomon_search::triage::record::Cell;
 
 use super::PlanOptions;
-use crate::runner::Failure;
 
 impl PlanOptions {
     /// The warning if `--clocks` affects none of the guarantees to check.
@@ -25,9 +25,9 @@ impl PlanOptions {
     }
 
     /// Returns the seeds of a campaign.
-    pub fn campaign_seeds(&self) -> Result<RangeInclusive<u64>, Failure> {
+    pub fn campaign_seeds(&self) -> anyhow::Result<RangeInclusive<u64>> {
         if self.seed > Some(u64::MAX / 2) {
-            return Err(format!("--seed: a campaign's seeds are at most {}", u64::MAX / 2).into());
+            bail!("--seed: a campaign's seeds are at most {}", u64::MAX / 2);
         }
         Ok(self.seed_range().unwrap_or(1..=10))
     }
@@ -65,7 +65,7 @@ impl PlanOptions {
         store: &dyn System,
         expect: Option<Guarantees>,
         workload: Option<WorkloadName>,
-    ) -> Result<Request, Failure> {
+    ) -> anyhow::Result<Request> {
         let mut request = Request::default();
         request.nodes = self.nodes;
         request.expect = expect;
@@ -82,14 +82,18 @@ impl PlanOptions {
         Ok(request)
     }
 
-    fn faults(&self, store: &dyn System) -> Result<Option<Nemesis>, Failure> {
+    fn faults(&self, store: &dyn System) -> anyhow::Result<Option<Nemesis>> {
         match (&self.schedule, self.nemesis.first().map(String::as_str)) {
             (None, Some(Cell::WALK)) if store.properties().has_virtual_time => Ok(None),
             (None, kinds) => {
-                Ok(kinds.map(str::parse).transpose().map_err(|why| format!("--nemesis: {why}"))?)
+                kinds.map(str::parse).transpose().map_err(|why| anyhow!("--nemesis: {why}"))
             }
-            (Some(steps), None | Some("none")) => Ok(Some(Nemesis::Schedule(steps.for_store(store)?))),
-            _ => Err("--nemesis adds faults to a --schedule only in `sim`, `shrink` and `campaign --sim`; remove one".into()),
+            (Some(steps), None | Some("none")) => {
+                Ok(Some(Nemesis::Schedule(steps.for_store(store)?)))
+            }
+            _ => Err(anyhow!(
+                "--nemesis adds faults to a --schedule only in `sim`, `shrink` and `campaign --sim`; remove one"
+            )),
         }
     }
 
@@ -99,12 +103,12 @@ impl PlanOptions {
         &self,
         store: &dyn System,
         expected: Option<&Guarantees>,
-    ) -> Result<Option<Guarantees>, Failure> {
+    ) -> anyhow::Result<Option<Guarantees>> {
         let Some(clocks) = self.clocks else { return Ok(expected.cloned()) };
         let claims = self.claims(store)?;
         let guarantees = expected.unwrap_or(&claims);
         if expected.is_some_and(|expected| ![Clocks::PERFECT, clocks].contains(&expected.clocks)) {
-            return Err("--clocks: --expect names other clocks; remove its `by …`".into());
+            bail!("--clocks: --expect names other clocks; remove its `by …`");
         }
         if clocks == claims.clocks || !guarantees.depend_on_clocks() {
             return Ok(expected.cloned());
@@ -112,18 +116,13 @@ impl PlanOptions {
         // Guarantees with perfect clocks stand for those of the store.
         if clocks == Clocks::PERFECT {
             let remedy = "to compare it with real time, give a skew such as 1us";
-            return Err(format!(
-                "--clocks perfect: {} has {} clocks; {remedy}",
-                store.name(),
-                claims.clocks
-            )
-            .into());
+            bail!("--clocks perfect: {} has {} clocks; {remedy}", store.name(), claims.clocks);
         }
         Ok(Some(Guarantees { clocks, ..guarantees.clone() }))
     }
 
     /// Returns the guarantees that `store` claims.
-    pub fn claims(&self, store: &dyn System) -> Result<Guarantees, Failure> {
+    pub fn claims(&self, store: &dyn System) -> anyhow::Result<Guarantees> {
         let nodes = self.nodes.filter(|nodes| store.nodes().0.contains(nodes));
         Ok(request::profile(store, nodes)?.1.guarantees)
     }

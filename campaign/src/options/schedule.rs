@@ -1,5 +1,6 @@
 //! The option `--schedule`.
 
+use anyhow::anyhow;
 use rashomon_harness::internal::migrate::verbs;
 use rashomon_harness::internal::planning::roles::{expand_roles, names_roles};
 use rashomon_harness::internal::text::text_file;
@@ -24,8 +25,8 @@ impl ScheduleArgument {
     }
 
     /// Returns the schedule for any store, so roles and node names are not allowed.
-    pub fn for_all_stores(&self) -> Result<Schedule, String> {
-        self.check(self.steps.parse()).map_err(|error| format!("--schedule: {error}"))
+    pub fn for_all_stores(&self) -> anyhow::Result<Schedule> {
+        self.check(self.steps.parse()).map_err(|error| anyhow!("--schedule: {error}"))
     }
 
     /// Refuses random faults, and adds the name of the file to an error.

@@ -21,6 +21,7 @@ use rashomon_search::hunt::state::Reproduction;
 use rashomon_search::triage::known::KnownIssues;
 use rashomon_search::triage::record::Ending;
 
+use super::Environment;
 use super::directory::open_log;
 use super::executor::{CampaignExecutor, ShardRuns};
 use super::jobs::{Job, JobKind, fit_to_stores};
@@ -30,7 +31,6 @@ use super::page::RunningPage;
 use super::simulated::write_violation_reports;
 use super::stored::Stored;
 use super::virtual_time::Repeated;
-use super::{Environment, Failure};
 
 /// The number of valid runs that a search keeps, which suffices to find what a violation depends on.
 const SEARCH_LISTED_RUNS_MAX: usize = 20_000;
@@ -62,7 +62,7 @@ impl CampaignSettings {
         jobs: Vec<Job>,
         seeds: RangeInclusive<u64>,
         mut concurrent: Option<NonZeroU16>,
-    ) -> Result<(Self, Vec<String>), Failure> {
+    ) -> anyhow::Result<(Self, Vec<String>)> {
         let notes = fit_to_stores(&jobs, &mut concurrent)?;
         let is_simulated =
             jobs.iter().any(|job| matches!(job.work, JobKind::Sim(_) | JobKind::Custom(_)));
@@ -100,7 +100,7 @@ impl CampaignSettings {
         job: Job,
         seeds: RangeInclusive<u64>,
         threads: Option<NonZeroU16>,
-    ) -> Result<Self, Failure> {
+    ) -> anyhow::Result<Self> {
         let (mut settings, _) = CampaignSettings::new(vec![job], seeds, threads)?;
         settings.limits.until_violation = true;
         settings.limits.errors_max = Some(1);
@@ -138,12 +138,12 @@ pub struct CampaignResult {
     /// How far the campaign got.
     pub stage: Stage,
     /// The result of saving. The other fields are complete even after an error.
-    pub saved: Result<(), Failure>,
+    pub saved: anyhow::Result<()>,
 }
 
 impl<'a> Campaign<'a> {
     /// Opens the log in `directory`, which may hold earlier runs.
-    pub fn open(settings: &'a CampaignSettings, directory: &'a Path) -> Result<Self, Failure> {
+    pub fn open(settings: &'a CampaignSettings, directory: &'a Path) -> anyhow::Result<Self> {
         let CampaignSettings { jobs, plan, shard, limits, .. } = settings;
         let bases = jobs.iter().map(|job| job.basis(limits.recovery_timeout)).collect();
         let (log, earlier_runs) = open_log(directory, plan, bases, *shard)?;
@@ -162,7 +162,7 @@ impl<'a> Campaign<'a> {
     }
 
     /// Executes the runs that have no verdict yet, minimises their violations, and saves the summary.
-    pub fn run(self, environment: Environment<'a>) -> Result<CampaignResult, Failure> {
+    pub fn run(self, environment: Environment<'a>) -> anyhow::Result<CampaignResult> {
         let Campaign { settings, output } = self;
         let CampaignSettings { jobs, plan, known, short_command, .. } = settings;
         let shard = settings.shard;
@@ -203,7 +203,7 @@ impl<'a> Campaign<'a> {
             summary.verdict = summary.verdict.max(Ending::Unknown);
         }
         let is_complete = !is_interrupted && written.is_ok();
-        let saved = written.map_err(Failure::from).and_then(|()| {
+        let saved = written.map_err(anyhow::Error::from).and_then(|()| {
             let Some(directory) = directory else { return Ok(()) };
             if plan.manner == Mode::Sim {
                 write_violation_reports(directory, jobs, &summary)?;

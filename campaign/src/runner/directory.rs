@@ -5,6 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::time::SystemTime;
 
+use anyhow::bail;
 use rashomon_harness::internal::directory::run_dir::utc;
 use rashomon_report::internal::summary::campaign::report_directory;
 use rashomon_search::campaign::basis::Basis;
@@ -14,7 +15,7 @@ use rashomon_search::campaign::minimised::MinimisedRun;
 use rashomon_search::campaign::plan::{Plan, Shard};
 use rashomon_search::triage::record::{Ending, Record};
 
-use super::{Failure, minimised};
+use super::minimised;
 use crate::output::create_directory_inside;
 
 /// The subdirectory for the reports and minimised scenarios of superseded simulated runs.
@@ -27,7 +28,7 @@ pub fn open_log(
     plan: &Plan,
     bases: Vec<Basis>,
     shard: Shard,
-) -> Result<(Log, EarlierRuns), Failure> {
+) -> anyhow::Result<(Log, EarlierRuns)> {
     let before = EarlierRuns::read(directory).map(|runs| file_names(&runs)).unwrap_or_default();
     let log = Log::open_with(directory, plan, bases, shard)?;
     let earlier = EarlierRuns::read(directory)?;
@@ -51,7 +52,7 @@ pub fn open_log(
             );
             // Another shard may have moved it.
             if let (Err(error), true) = (moved, file.exists()) {
-                return Err(format!("cannot move {}: {error}", file.display()).into());
+                bail!("cannot move {}: {error}", file.display());
             }
         }
     }

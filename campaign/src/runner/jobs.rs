@@ -7,6 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use anyhow::Context;
 use rashomon_harness::internal::directory::store_name::as_given;
 use rashomon_harness::internal::plan::streams::{Stream, stream};
 use rashomon_harness::internal::planning::capabilities::Capabilities;
@@ -26,7 +27,6 @@ use rashomon_search::hunt::walk::simulated::SimulatedRun;
 use rashomon_search::triage::evidence::Line;
 use rashomon_search::triage::record::Cell;
 
-use super::Failure;
 use super::limits::{CampaignLimits, jobs_within_file_limit};
 use super::simulated::SimulatedJob;
 
@@ -78,7 +78,7 @@ pub struct Rejected {
     /// The workload's name.
     pub workload: String,
     /// Why the store cannot run it.
-    pub error: Failure,
+    pub error: anyhow::Error,
 }
 
 /// Returns a message for each `rejected` combination, which the campaign of `jobs` skips. If the
@@ -90,7 +90,7 @@ pub fn skip_rejected(
     jobs: &[Job],
     mut rejected: Vec<Rejected>,
     is_all_workloads: bool,
-) -> Result<Vec<String>, Failure> {
+) -> anyhow::Result<Vec<String>> {
     let is_run = |Rejected { store, workload, .. }: &Rejected| {
         let mut cells = jobs.iter().map(|job| &job.part.cell);
         cells.clone().any(|cell| cell.store == *store)
@@ -147,7 +147,7 @@ pub fn needs_disks(request: &Request) -> bool {
 pub(crate) fn fit_to_stores(
     jobs: &[Job],
     concurrent: &mut Option<NonZeroU16>,
-) -> Result<Vec<String>, Failure> {
+) -> anyhow::Result<Vec<String>> {
     let (mut notes, mut stores, requested) = (BTreeSet::new(), Vec::new(), *concurrent);
     for job in jobs {
         let JobKind::Live(store, request) = &job.work else { continue };
@@ -179,7 +179,7 @@ pub fn build_live_run_plan(
     store: &dyn System,
     request: &Request,
     seed: u64,
-) -> Result<Plan, Failure> {
+) -> anyhow::Result<Plan> {
     let mut request = request.clone();
     request.seed = Some(seed);
     let mut plan = request.plan(store)?;
@@ -196,7 +196,7 @@ pub fn build_live_run_plan(
         let lines = run
             .library_walks(store.properties().admin_actions, &mut stream(seed, Stream::LinkFault));
         let schedule = Draft::new(seed, lines).expand();
-        plan.faults = FaultPlan::Given(schedule.ok_or("--time-limit is too long for a walk")?);
+        plan.faults = FaultPlan::Given(schedule.context("--time-limit is too long for a walk")?);
     }
     Ok(plan)
 }

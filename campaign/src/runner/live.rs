@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use anyhow::anyhow;
 use rashomon_checker::VerdictKind;
 use rashomon_harness::internal::run::live::with_causes;
 use rashomon_harness::judge::Judged;
@@ -16,7 +17,6 @@ use rashomon_search::triage::evidence::{Evidence, Line};
 use rashomon_search::triage::record::{Cell, Ending, Record};
 use tokio::sync::watch;
 
-use super::Failure;
 use super::executor::CampaignExecutor;
 use super::records::{record_with_error, record_with_verdict};
 
@@ -35,11 +35,11 @@ pub(super) enum Purpose<'a> {
 /// An attempt at a run that ended without a verdict.
 struct FailedAttempt {
     ending: Ending,
-    error: Failure,
+    error: anyhow::Error,
 }
 
 impl FailedAttempt {
-    fn infrastructure(error: impl Into<Failure>) -> Self {
+    fn infrastructure(error: impl Into<anyhow::Error>) -> Self {
         FailedAttempt { ending: Ending::Infrastructure, error: error.into() }
     }
 }
@@ -80,7 +80,7 @@ impl CampaignExecutor<'_> {
             let directory = plan.create_directory(self.directory);
             let ended = match &directory {
                 Ok(directory) => self.run_live_once(system, plan, purpose, directory),
-                Err(error) => Err(FailedAttempt::infrastructure(error.to_string())),
+                Err(error) => Err(FailedAttempt::infrastructure(anyhow!("{error}"))),
             };
             let name = || directory.as_ref().map_or(String::new(), RunDir::name);
             let remove = || directory.as_ref().map(RunDir::remove);
@@ -160,8 +160,8 @@ impl CampaignExecutor<'_> {
         if failure.is_none() && judged.results.verdict == VerdictKind::Valid {
             return Ok(Some(judged));
         }
-        let saved = save(&judged, directory).map_err(Failure::from);
-        match failure.map(Failure::from).or(saved.err()) {
+        let saved = save(&judged, directory).map_err(anyhow::Error::from);
+        match failure.map(anyhow::Error::from).or(saved.err()) {
             Some(error) if judged.results.verdict != VerdictKind::Violation => {
                 Err(FailedAttempt::infrastructure(error))
             }

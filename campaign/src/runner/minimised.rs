@@ -25,7 +25,6 @@ use rashomon_search::pool;
 use rashomon_search::triage::evidence::{Evidence, Line};
 use rashomon_search::triage::record::{Cell, Record};
 
-use super::Failure;
 use super::executor::CampaignExecutor;
 use super::jobs::JobKind;
 use super::records::record_with_verdict;
@@ -158,7 +157,8 @@ impl CampaignExecutor<'_> {
             name: &task.name,
             is_stopped: &|| self.is_stopped(),
         };
-        let warn = |error: &Failure| self.environment.observer.save_failed(&error.to_string());
+        let warn =
+            |error: &anyhow::Error| self.environment.observer.save_failed(&error.to_string());
         job.minimise(&task)?.inspect_err(warn).ok()
     }
 }

@@ -45,9 +45,6 @@ use tokio::sync::watch;
 
 use simulated::SimulatePlan;
 
-/// An error that is only printed.
-pub type Failure = Box<dyn std::error::Error>;
-
 /// What the executor needs from the program that runs it.
 #[derive(Clone)]
 pub struct Environment<'a> {

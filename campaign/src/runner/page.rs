@@ -17,7 +17,6 @@ use rashomon_search::campaign::log::Loaded;
 use rashomon_search::campaign::plan::{Plan, Shard};
 use rashomon_search::triage::known::KnownIssues;
 
-use super::Failure;
 use super::stored::Stored;
 use crate::output::OutputKind;
 
@@ -117,7 +116,7 @@ impl RunningPage<'_> {
         logs.filter_map(|log| log.metadata().ok()).map(|metadata| metadata.len()).sum()
     }
 
-    fn write(&self) -> Result<(), Failure> {
+    fn write(&self) -> anyhow::Result<()> {
         let loaded = Loaded { plan: self.plan.clone(), records: Vec::new(), complete: Vec::new() };
         let (stored, mut summary) =
             Stored::read(loaded, &[self.directory.to_owned()], self.known.clone())?;

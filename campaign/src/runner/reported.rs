@@ -16,7 +16,6 @@ use rashomon_search::hunt::summary::SuspectedBug;
 use rashomon_search::triage::known::KnownIssues;
 use rashomon_search::triage::record::Ending;
 
-use super::Failure;
 use super::page::APPLIED_ISSUES_FILE;
 use super::stored::Stored;
 use crate::output::path_stays_inside_root;
@@ -28,7 +27,7 @@ impl Stored {
         loaded: Loaded,
         directories: &[PathBuf],
         known: KnownIssues,
-    ) -> Result<(Self, Summary), Failure> {
+    ) -> anyhow::Result<(Self, Summary)> {
         let mut all = loaded.clone();
         let (stored, summary) = Stored::read(loaded, directories, known.clone())?;
         for directory in directories {
@@ -119,7 +118,7 @@ impl Stored {
 }
 
 /// Returns the known issues with which the page in `place` was last written.
-pub fn applied_issues(place: &Path) -> Result<KnownIssues, Failure> {
+pub fn applied_issues(place: &Path) -> anyhow::Result<KnownIssues> {
     let path = place.join(APPLIED_ISSUES_FILE);
     Ok(if path.exists() { KnownIssues::read(&path)? } else { KnownIssues::default() })
 }

@@ -14,8 +14,8 @@ use rashomon_search::campaign::summary::Summary;
 use rashomon_search::triage::evidence::Line;
 use rashomon_search::triage::record::{Cell, Record};
 
+use super::Observer;
 use super::jobs::{Job, JobKind};
-use super::{Failure, Observer};
 
 /// The simulator's settings for one job. This crate does not depend on the simulator.
 pub trait SimulatedJob: Send + Sync {
@@ -23,10 +23,10 @@ pub trait SimulatedJob: Send + Sync {
     fn run(&self, cell: &Cell, seed: u64) -> Line;
 
     /// Simulates `seed`, and writes its files and report into the subdirectory `name` of `directory`.
-    fn save_report(&self, seed: u64, directory: &Path, name: &str) -> Result<(), Failure>;
+    fn save_report(&self, seed: u64, directory: &Path, name: &str) -> anyhow::Result<()>;
 
     /// Minimises a run, and stores the result. Returns `None` if there is none.
-    fn minimise(&self, task: &MinimisingTask<'_>) -> Option<Result<MinimisedRun, Failure>>;
+    fn minimise(&self, task: &MinimisingTask<'_>) -> Option<anyhow::Result<MinimisedRun>>;
 }
 
 /// A simulated run to be minimised.
@@ -52,7 +52,7 @@ pub(super) fn write_violation_reports(
     directory: &Path,
     jobs: &[Job],
     summary: &Summary,
-) -> Result<(), Failure> {
+) -> anyhow::Result<()> {
     for kind in &summary.kinds {
         let place = directory.join(page_of(kind));
         let matches = |job: &&Job| {

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use anyhow::bail;
 use clap::Parser;
 use rashomon_harness::internal::planning::request;
 use rashomon_harness::system::System;
@@ -14,7 +15,6 @@ use rashomon_search::triage::known::KnownIssues;
 use rashomon_search::triage::record::Cell;
 
 use crate::options::{Expectation, PlanOptions, repeatable};
-use crate::runner::Failure;
 use crate::runner::campaign::CampaignSettings;
 use crate::runner::jobs::{
     Job, JobKind, Rejected, SCHEDULE, build_live_run_plan, name_of_faults, skip_rejected,
@@ -63,7 +63,7 @@ impl Arguments {
     pub(super) fn settings(
         &self,
         store: &Arc<dyn System>,
-    ) -> Result<(CampaignSettings, Vec<String>), Failure> {
+    ) -> anyhow::Result<(CampaignSettings, Vec<String>)> {
         let (jobs, mut notes) = self.expand_jobs(store)?;
         let (mut settings, of_store) =
             CampaignSettings::new(jobs, self.plan.campaign_seeds()?, self.jobs)?;
@@ -89,11 +89,11 @@ impl Arguments {
     }
 
     /// Returns a job for each supported combination of workload and faults, and notes on the others.
-    fn expand_jobs(&self, store: &Arc<dyn System>) -> Result<(Vec<Job>, Vec<String>), Failure> {
+    fn expand_jobs(&self, store: &Arc<dyn System>) -> anyhow::Result<(Vec<Job>, Vec<String>)> {
         let expected = match &*self.plan.expect {
             [] => None,
             [Expectation { store: None, guarantees }] => Some(guarantees),
-            _ => Err("--expect: a test takes one list of guarantees, separated by commas")?,
+            _ => bail!("--expect: a test takes one list of guarantees, separated by commas"),
         };
         let expect = self.plan.with_clocks(&**store, expected)?;
         let mut notes = Vec::new();

@@ -20,7 +20,7 @@ pub(super) struct Commands {
 impl Commands {
     /// `overrides` is the value of [`VARIABLE`]. Only a test that `is_simulated` would otherwise run a
     /// failure more than once.
-    pub(super) fn new(test: String, overrides: &str, is_simulated: bool) -> Result<Self, String> {
+    pub(super) fn new(test: String, overrides: &str, is_simulated: bool) -> anyhow::Result<Self> {
         let mut options = TestOptions::default();
         options.add(overrides)?;
         options.remove("minimise_time");

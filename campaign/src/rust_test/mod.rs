@@ -31,7 +31,7 @@ use run::Invocation;
 #[must_use = "a test does nothing until `run` is called"]
 pub struct Test<E> {
     /// The options so far, or the first mistake in them.
-    options: Result<TestOptions, String>,
+    options: anyhow::Result<TestOptions>,
     is_simulated: bool,
     node: PhantomData<fn() -> E>,
 }
@@ -118,7 +118,7 @@ impl<E: Embedded> Test<E> {
         let command = own_program_command();
         let Test { options, is_simulated, .. } = self;
         let campaign = || {
-            let ended = options.map_err(Into::into).and_then(|options| {
+            let ended = options.and_then(|options| {
                 let new_store = |settings| Arc::new(system_of_test::<E>(settings)) as _;
                 run::run(Invocation { options, is_simulated, command, new_store })
             });

@@ -3,6 +3,7 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use anyhow::{Context, anyhow, bail};
 use clap::error::{ContextKind, ErrorKind};
 use clap::parser::ValueSource;
 use clap::{ArgAction, CommandFactory, Parser};
@@ -12,7 +13,6 @@ use rashomon_checker::verdict::Guarantees;
 
 use super::arguments::Arguments;
 use crate::options::{Expectation, PlanOptions, is_overridden};
-use crate::runner::Failure;
 
 /// The value of one option.
 #[derive(Clone, Debug)]
@@ -49,13 +49,11 @@ impl Setting {
     }
 
     /// Sets a typed value in `options`.
-    fn apply(&self, options: &mut PlanOptions) -> Result<(), Failure> {
+    fn apply(&self, options: &mut PlanOptions) -> anyhow::Result<()> {
         match self {
             Setting::Seeds(seeds) if seeds.is_empty() || *seeds.end() > u64::MAX / 2 => {
                 let limit = u64::MAX / 2;
-                Err(format!(
-                    "seeds({seeds:?}): expected at least one seed, and none above {limit}"
-                ))?;
+                bail!("seeds({seeds:?}): expected at least one seed, and none above {limit}");
             }
             Setting::Seeds(seeds) => options.seeds = Some(seeds.clone()),
             Setting::Nodes(nodes) => options.nodes = Some(*nodes),
@@ -81,11 +79,12 @@ impl TestOptions {
     }
 
     /// Adds the options in `text`, which is quoted as for a shell.
-    pub(super) fn add(&mut self, text: &str) -> Result<(), String> {
+    pub(super) fn add(&mut self, text: &str) -> anyhow::Result<()> {
         let words =
-            shlex::split(text).ok_or_else(|| format!("a quote is not closed in `{text}`"))?;
+            shlex::split(text).with_context(|| format!("a quote is not closed in `{text}`"))?;
         let mut parser = Arguments::command();
-        let values = parser.try_get_matches_from_mut(words).map_err(|error| describe(&error))?;
+        let values =
+            parser.try_get_matches_from_mut(words).map_err(|error| anyhow!(describe(&error)))?;
         let mut layer = Vec::new();
         for option in parser.get_arguments() {
             let id = option.get_id().as_str();
@@ -116,9 +115,10 @@ impl TestOptions {
     }
 
     /// Returns the value of every option.
-    pub(super) fn arguments(&self) -> Result<Arguments, Failure> {
+    pub(super) fn arguments(&self) -> anyhow::Result<Arguments> {
         let words = self.0.iter().flat_map(Setting::words);
-        let mut arguments = Arguments::try_parse_from(words).map_err(|error| describe(&error))?;
+        let mut arguments =
+            Arguments::try_parse_from(words).map_err(|error| anyhow!(describe(&error)))?;
         self.0.iter().try_for_each(|setting| setting.apply(&mut arguments.plan))?;
         Ok(arguments)
     }

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use anyhow::{Context, anyhow};
 use rashomon_harness::internal::embedded::in_process::TestSettings;
 use rashomon_harness::internal::run::virtual_time::VirtualTime;
 use rashomon_harness::internal::system::properties::Properties;
@@ -20,7 +21,7 @@ use super::options::TestOptions;
 use super::summary::summarise;
 use crate::output::OutputKind;
 use crate::runner::campaign::Campaign;
-use crate::runner::{Environment, Failure, Observer};
+use crate::runner::{Environment, Observer};
 
 /// A test, without the type of its nodes.
 pub(super) struct Invocation {
@@ -43,15 +44,15 @@ impl Observer for Silent {
 }
 
 /// Runs the campaign of `test`. Returns its verdict and its summary.
-pub(super) fn run(test: Invocation) -> Result<(Ending, String), Failure> {
+pub(super) fn run(test: Invocation) -> anyhow::Result<(Ending, String)> {
     let mut options = test.options;
     let overrides = env::var(VARIABLE).unwrap_or_default();
-    options.add(&overrides).map_err(|error| format!("{VARIABLE}: {error}"))?;
+    options.add(&overrides).context(VARIABLE)?;
     let commands = Commands::new(test.command, &overrides, test.is_simulated)?;
     let arguments = options.arguments()?;
     arguments.junit.iter().try_for_each(|path| OutputKind::Junit.remove_earlier(path))?;
     if test.is_simulated && !arguments.without_virtual_std && !virtual_std::is_installed() {
-        return Err(real_clocks_error().into());
+        return Err(real_clocks_error());
     }
     let has_unstated_clocks = arguments.plan.clocks.is_none();
     let properties = Properties { has_unstated_clocks, ..Properties::default() };
@@ -67,7 +68,7 @@ pub(super) fn run(test: Invocation) -> Result<(Ending, String), Failure> {
     settings.short_command = Some(Box::new(move |plan| commands.of_plan(plan)));
 
     let parent = arguments.out.clone().unwrap_or_else(default_parent);
-    let failed = |error| format!("cannot create a directory in {}: {error}", parent.display());
+    let failed = |error| anyhow!("cannot create a directory in {}: {error}", parent.display());
     let directory =
         RunDir::create(&parent, &RunDir::name_of_store(&store.name()), SystemTime::now())
             .map_err(failed)?;
@@ -82,7 +83,7 @@ pub(super) fn run(test: Invocation) -> Result<(Ending, String), Failure> {
 }
 
 /// Explains why a simulated test does not run with the real standard clocks.
-fn real_clocks_error() -> String {
+fn real_clocks_error() -> anyhow::Error {
     let is_supported = cfg!(all(
         target_os = "linux",
         target_env = "gnu",
@@ -94,7 +95,7 @@ fn real_clocks_error() -> String {
             "`rashomon::virtual_std!()` has no effect on this system, so test on Linux with glibc"
         }
     };
-    format!(
+    anyhow!(
         "`std::time` would hardly move in this simulated test, so no lease would expire: {remedy}. If \
          the store uses only `tokio::time`, you can instead add `.options(\"--without-virtual-std\")`"
     )

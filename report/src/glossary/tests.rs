@@ -215,7 +215,7 @@ fn every_kind_of_fault_that_a_summary_names_is_defined() {
     let entry = "[[issue]]\nname = 'n'\nsymptom = 'crash'\nfaults = 'nonsense'";
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, entry).unwrap();
-    let error = KnownIssues::read(file.path()).unwrap_err();
+    let error = KnownIssues::read(file.path()).unwrap_err().to_string();
     let listed = error.split([',', ' ']).skip_while(|word| *word != "add");
     let kinds: Vec<&str> = listed.take_while(|word| *word != "truncate").collect();
     assert!(kinds.contains(&"clock-offset"), "{error}");

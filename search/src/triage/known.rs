@@ -6,6 +6,7 @@ use std::fmt;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
+use anyhow::anyhow;
 use rashomon_checker::internal::verdict::finding::FindingKind;
 use rashomon_harness::internal::judge::fault_kinds;
 use rashomon_harness::internal::judge::fault_kinds::Kinds;
@@ -292,10 +293,10 @@ impl KnownIssues {
     ///
     /// # Errors
     /// Names the file and the line of the first problem.
-    pub fn read(path: &Path) -> Result<Self, String> {
+    pub fn read(path: &Path) -> anyhow::Result<Self> {
         let name = path.display();
-        let text = text_file::read(path).map_err(|error| format!("cannot read {name}: {error}"))?;
-        Self::parse(&text).map_err(|(line, why)| format!("{name}:{line}: {why}"))
+        let text = text_file::read(path).map_err(|error| anyhow!("cannot read {name}: {error}"))?;
+        Self::parse(&text).map_err(|(line, why)| anyhow!("{name}:{line}: {why}"))
     }
 
     pub(crate) fn parse(text: &str) -> Result<Self, (usize, String)> {

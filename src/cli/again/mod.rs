@@ -2,10 +2,10 @@
 
 mod repeat;
 
-use std::error::Error;
 use std::path::{self, Path, PathBuf};
 use std::{env, fs};
 
+use anyhow::{anyhow, bail};
 use clap::Args;
 use rashomon_campaign::internal::options::RecoveryTimeout;
 use rashomon_checker::consistency::Clocks;
@@ -98,7 +98,7 @@ pub(super) fn run(arguments: &AgainArguments) -> Exit {
         _ => None,
     };
     if let Some(message) = misuse {
-        return fail(Exit::Usage, &*Box::<dyn Error>::from(message));
+        return fail(Exit::Usage, &*anyhow!(message));
     }
     if scenario.is_file() {
         let LiveRunOptions { out, json, until_violation, .. } = arguments.output.clone();
@@ -169,13 +169,13 @@ pub(super) fn run(arguments: &AgainArguments) -> Exit {
 }
 
 /// Returns an error if the store of `run` exists only in the user's own program.
-fn require_selectable_store(run: &RunDir) -> Result<(), Box<dyn Error>> {
+fn require_selectable_store(run: &RunDir) -> anyhow::Result<()> {
     let results = Results::read(run).ok().flatten();
     let Some(command) = results.as_ref().and_then(Results::own_program_command) else {
         return Ok(());
     };
     let problem = "the store is part of the program that recorded this run";
-    Err(format!("{problem}; repeat it with `{command}`").into())
+    Err(anyhow!("{problem}; repeat it with `{command}`"))
 }
 
 fn was_simulated(run: &RunDir) -> bool {
@@ -202,14 +202,14 @@ pub(super) fn print_commands_to_be_executed(store: &SelectedStore, workload: Wor
 
 /// Returns an error if `directory` holds the output of `rashomon compare`. Such a directory has one
 /// run per store, and `again` repeats only one run.
-fn reject_comparison_directory(directory: &Path) -> Option<Box<dyn Error>> {
+fn reject_comparison_directory(directory: &Path) -> Option<anyhow::Error> {
     directory.join(COMPARISON_FILE).is_file().then_some(())?;
     let entries = fs::read_dir(directory).into_iter().flatten().flatten();
     let is_run =
         |run: &PathBuf| run.join(SCENARIO_FILE).is_file() || RunDir::open(run).plan().is_file();
     let first = entries.map(|entry| entry.path()).filter(is_run).min();
     let example = first.map_or(String::new(), |run| format!(", such as {}", run.display()));
-    Some(format!("{} is a comparison; repeat one of its runs{example}", directory.display()).into())
+    Some(anyhow!("{} is a comparison; repeat one of its runs{example}", directory.display()))
 }
 
 /// Reads and validates the plan in `file`. Paths in the plan are replaced by the copies of the
@@ -222,7 +222,7 @@ pub(super) fn read_plan(
     file: &Path,
     run: Option<&RunDir>,
     out: &mut PathBuf,
-) -> Result<(SelectedStore, Plan, Vec<String>), Box<dyn Error>> {
+) -> anyhow::Result<(SelectedStore, Plan, Vec<String>)> {
     read_plan_with(file, run, out, RestoreOptions::default())
 }
 
@@ -231,7 +231,7 @@ fn read_plan_with(
     run: Option<&RunDir>,
     out: &mut PathBuf,
     mut options: RestoreOptions,
-) -> Result<(SelectedStore, Plan, Vec<String>), Box<dyn Error>> {
+) -> anyhow::Result<(SelectedStore, Plan, Vec<String>)> {
     let (mut stored, unknown_keys) = Plan::read(file)?;
     let ignored = |key| format!("{}: the unknown key `{key}` is ignored", file.display());
     let mut warnings: Vec<String> = unknown_keys.into_iter().map(ignored).collect();
@@ -241,7 +241,7 @@ fn read_plan_with(
         let restored = restore_with(run, &stored.store, &options)?;
         if !restored.missing_binaries.is_empty() {
             let missing = restored.missing_binaries.join("\n  ");
-            return Err(format!("the run needs a file that it does not contain: {missing}").into());
+            bail!("the run needs a file that it does not contain: {missing}");
         }
         stored.store = restored.store;
         warnings.extend(restored.warnings);
@@ -250,11 +250,11 @@ fn read_plan_with(
         if let Some(directory) = restored.working_directory.filter(is_elsewhere) {
             *out = path::absolute(&*out)?;
             change_directory(&directory)
-                .map_err(|error| format!("cannot change to {}: {error}", directory.display()))?;
+                .map_err(|error| anyhow!("cannot change to {}: {error}", directory.display()))?;
         }
     }
     let store: SelectedStore = stored.store.parse()?;
-    let in_file = |error| format!("{}: {error}", file.display());
+    let in_file = |error| anyhow!("{}: {error}", file.display());
     warnings.extend(stored.follow_nodes(&*store.0).map_err(in_file)?);
     stored.validate(&*store.0).map_err(in_file)?;
     Ok((store, stored, warnings))

@@ -5,9 +5,9 @@
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
+use anyhow::{Context, anyhow, bail};
 use clap::Arg;
 use rashomon_campaign::internal::options;
-use rashomon_campaign::internal::runner::Failure;
 use rashomon_harness::internal::migrate;
 use rashomon_harness::internal::text::text_file;
 use toml::de::{DeTable, DeValue};
@@ -23,23 +23,20 @@ pub(in crate::cli) fn add_options(
     file: &Path,
     given: &[&Arg],
     line: &mut Vec<OsString>,
-) -> Result<(), Failure> {
+) -> anyhow::Result<()> {
     let is_given = |id: &&str| given.iter().any(|option| option.get_id() == id);
     let given: Vec<&str> = given.iter().map(|option| option.get_id().as_str()).collect();
     let is_overridden = |id: &str| options::is_overridden(id, &given);
     let name = file.display();
     if file.is_dir() {
-        return Err(format!(
-            "{name} is a directory; to resume a campaign, repeat its command with --out {name}"
-        )
-        .into());
+        bail!("{name} is a directory; to resume a campaign, repeat its command with --out {name}");
     }
-    let text = text_file::read(file).map_err(|error| format!("cannot read {name}: {error}"))?;
-    let table = DeTable::parse(&text).map_err(|error| format!("{name}: {error}"))?;
+    let text = text_file::read(file).map_err(|error| anyhow!("cannot read {name}: {error}"))?;
+    let table = DeTable::parse(&text).map_err(|error| anyhow!("{name}: {error}"))?;
     if table.get_ref().is_empty() {
         if !SELECTING.iter().any(is_given) {
             let remedy = "to use the defaults, omit the file argument";
-            return Err(format!("{name} has no options; {remedy}").into());
+            bail!("{name} has no options; {remedy}");
         }
         print_stderr!("warning: {name} has no options");
     }
@@ -48,7 +45,7 @@ pub(in crate::cli) fn add_options(
     for (key, value) in table.get_ref() {
         let line = text[..key.span().start].matches('\n').count() + 1;
         if key.get_ref() == "command" {
-            command = command_words(value.get_ref()).ok_or_else(|| {
+            command = command_words(value.get_ref()).with_context(|| {
                 format!(
                     "{name}:{line}: `command` must be a shell command such as \"pytest -x\", or a \
                      list of strings such as [\"pytest\", \"-x\"]"
@@ -56,13 +53,13 @@ pub(in crate::cli) fn add_options(
             })?;
             let is_rival = |key: &&str| table.get_ref().keys().any(|other| other.get_ref() == key);
             if let Some(rival) = ["commands", "workload"].into_iter().find(is_rival) {
-                return Err(format!("{name}:{line}: give either `command` or `{rival}`").into());
+                bail!("{name}:{line}: give either `command` or `{rival}`");
             }
             continue;
         }
         // Accept underscores too, because scenario and plan files use them in keys.
         let option =
-            to_arguments(&key.get_ref().replace('_', "-"), value.get_ref()).ok_or_else(|| {
+            to_arguments(&key.get_ref().replace('_', "-"), value.get_ref()).with_context(|| {
                 format!(
                     "{name}:{line}: expected a string, a number, a boolean, or an array of these"
                 )
@@ -70,7 +67,7 @@ pub(in crate::cli) fn add_options(
         // Parse each option separately first, so that an error can name its line.
         let single = ["rashomon", "campaign"].into_iter().chain(option.iter().map(String::as_str));
         if let Err(error) = parser.try_get_matches_from_mut(single) {
-            return Err(format!("{name}:{line}: {}", first_line(&error)).into());
+            bail!("{name}:{line}: {}", first_line(&error));
         }
         if !is_overridden(&key.get_ref().replace('-', "_")) {
             words.extend(option.into_iter().map(OsString::from));

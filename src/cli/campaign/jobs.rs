@@ -2,7 +2,6 @@
 
 use std::path::Path;
 
-use rashomon_campaign::internal::runner::Failure;
 use rashomon_campaign::internal::runner::jobs::{
     ALL_FAULTS, Job, JobKind, NO_FAULTS, Rejected, SCHEDULE, build_live_run_plan,
     has_all_faults_by_default, name_of_faults, needs_disks, skip_rejected,
@@ -41,13 +40,13 @@ pub(super) fn enter_sandbox(jobs: &[Job], out: &Path) -> Option<Exit> {
 /// workload has no job at all.
 pub(super) fn expand_jobs(
     arguments: &CampaignArguments,
-) -> Result<(Vec<Job>, Vec<String>), Failure> {
+) -> anyhow::Result<(Vec<Job>, Vec<String>)> {
     let mut options = arguments.options.clone();
     options.split_stores();
     options.plan.workload = options.plan.named_workloads();
     let is_all = options.plan.has_all_workloads();
     let workloads = |store: &SelectedStore| {
-        Ok::<Vec<String>, Failure>(if options.commands.is_given() {
+        anyhow::Ok(if options.commands.is_given() {
             options.workloads(&*store.0)?.iter().map(ToString::to_string).collect()
         } else {
             options.plan.campaign_workloads(&*store.0)
@@ -117,7 +116,7 @@ fn build_job(
     options: &RunOptions,
     store: &SelectedStore,
     simulated_faults: Option<&str>,
-) -> Result<Job, Failure> {
+) -> anyhow::Result<Job> {
     let mut numbered_command = None;
     let (command, default, work) = if let Some(faults) = simulated_faults {
         // The canonical name leaves out default settings, and a seed would vary a store that has none.
@@ -166,7 +165,7 @@ fn pair_stores_with_bugs(
     stores: Vec<SelectedStore>,
     bugs: &[String],
     notes: &mut Vec<String>,
-) -> Result<Vec<(SelectedStore, Option<String>)>, Failure> {
+) -> anyhow::Result<Vec<(SelectedStore, Option<String>)>> {
     let mut systems = Vec::new();
     for store in stores {
         let (supported, lacking): (Vec<String>, Vec<String>) =

@@ -11,10 +11,10 @@ use std::num::NonZeroU16;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
+use anyhow::anyhow;
 use clap::Args;
 use rashomon_campaign::internal::options::repeatable;
 use rashomon_campaign::internal::output::OutputKind;
-use rashomon_campaign::internal::runner::Failure;
 use rashomon_campaign::internal::runner::campaign::{Campaign, CampaignResult, CampaignSettings};
 use rashomon_campaign::internal::runner::stored::Stored;
 use rashomon_checker::internal::common::text::quote;
@@ -112,7 +112,7 @@ pub(super) struct SummaryOptions {
 
 impl CampaignArguments {
     /// Returns the campaign's settings, and notes on how they differ from what the user may expect.
-    fn settings(&self) -> Result<(CampaignSettings, Vec<String>), Failure> {
+    fn settings(&self) -> anyhow::Result<(CampaignSettings, Vec<String>)> {
         let seeds = self.options.plan.campaign_seeds()?;
         let (jobs, mut notes) = expand_jobs(self)?;
         let (mut settings, of_stores) = CampaignSettings::new(jobs, seeds, self.jobs)?;
@@ -151,7 +151,7 @@ pub(super) fn run(arguments: &CampaignArguments) -> Exit {
 }
 
 /// Prints the error that aborted a campaign, and returns the exit code for it.
-pub(super) fn report_failure(error: &Failure) -> Exit {
+pub(super) fn report_failure(error: &anyhow::Error) -> Exit {
     print_error(&**error, None);
     match error.downcast_ref() {
         Some(LogError::Other { .. } | LogError::Form { .. }) => Exit::Usage,
@@ -165,14 +165,14 @@ pub(super) fn prepare_output_directory(
     out: Option<&Path>,
     runs: &Path,
     name: &str,
-) -> Result<PathBuf, Failure> {
+) -> anyhow::Result<PathBuf> {
     heal::clean_up_earlier_runs(out.unwrap_or(runs));
     if let Some(out) = out {
         RunDir::open(out).mark_as_latest();
         return Ok(out.to_owned());
     }
     let created = RunDir::create(runs, name, SystemTime::now());
-    let failed = |error| format!("cannot create a directory in {}: {error}", runs.display());
+    let failed = |error| anyhow!("cannot create a directory in {}: {error}", runs.display());
     Ok(created.map_err(failed)?.path().into())
 }
 
@@ -197,7 +197,7 @@ fn run_campaign(
     arguments: &CampaignArguments,
     settings: &CampaignSettings,
     baseline: Option<&Summary>,
-) -> Result<Exit, Failure> {
+) -> anyhow::Result<Exit> {
     let directory =
         prepare_output_directory(arguments.out.as_deref(), Path::new("runs"), "campaign")?;
     let options = &arguments.summary_options;
@@ -225,7 +225,7 @@ pub(super) fn execute<'a>(
     settings: &CampaignSettings,
     directory: Option<&'a Path>,
     baseline: Option<&Summary>,
-) -> Result<Executed<'a>, Failure> {
+) -> anyhow::Result<Executed<'a>> {
     let campaign = match directory {
         Some(directory) => Campaign::open(settings, directory)?,
         None => Campaign::unsaved(settings),
@@ -318,7 +318,7 @@ impl SummaryOptions {
     }
 
     /// Loads the summary of the `--against` campaign, if any.
-    pub(super) fn baseline(&self) -> Result<Option<Summary>, Failure> {
+    pub(super) fn baseline(&self) -> anyhow::Result<Option<Summary>> {
         let read = |directory: &PathBuf| {
             let paths = std::slice::from_ref(directory);
             let (stored, summary) =

@@ -28,8 +28,6 @@ use crate::cli::results::report::print_page_path;
 use crate::cli::{is_quiet, look, print, print_file_error};
 use crate::exit::Exit;
 
-type Failure = Box<dyn std::error::Error>;
-
 /// Returns the histories that `rashomon check` finds in `directory`.
 pub(in crate::cli) fn histories_in(directory: &Path) -> Vec<PathBuf> {
     let mut found = HistorySources::gather(&[directory.to_owned()]).unwrap_or_default().histories;
@@ -45,7 +43,7 @@ pub(in crate::cli) fn run(
     path: &Path,
     output: Option<&Path>,
     spec_arguments: &SpecArguments,
-) -> Result<Exit, Failure> {
+) -> anyhow::Result<Exit> {
     let source = match path.as_os_str() == "-" {
         true => HistorySource::Stdin,
         false if RunDir::open(path).history().is_file() => {
@@ -101,7 +99,7 @@ fn write_page(file: &PageFile, page: &str, exit: Exit) -> Exit {
 }
 
 /// Prints the results of a run without checking it, and returns its page and exit code.
-fn report_stored_results(mut results: Results, run: &RunDir) -> Result<(String, Exit), Failure> {
+fn report_stored_results(mut results: Results, run: &RunDir) -> anyhow::Result<(String, Exit)> {
     let history = load_file(&run.history(), ReadOptions::default())?.history;
     // Without a directory, the text omits the path of the run's own page.
     results.run.clear();

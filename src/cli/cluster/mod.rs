@@ -16,7 +16,6 @@ use rashomon_harness::system::Cluster;
 use rashomon_nemesis::{Action, FaultPlan, Node, Shutdown};
 use rashomon_stores::internal::catalogue::Store;
 use rashomon_systems::internal::builtin::cluster::address_file;
-use rashomon_systems::internal::registry::UnknownSystem;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::timeout;
 
@@ -58,7 +57,7 @@ pub(super) fn run(arguments: &ClusterArguments) -> Exit {
     let ClusterCommand::Up(arguments) = &arguments.command;
     let (store, plan) = match cluster_plan(arguments) {
         Ok(planned) => planned,
-        Err(error) => return fail(Exit::Usage, &*Box::<dyn std::error::Error>::from(error)),
+        Err(error) => return fail(Exit::Usage, &*error),
     };
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let result =
@@ -69,9 +68,8 @@ pub(super) fn run(arguments: &ClusterArguments) -> Exit {
     }
 }
 
-fn cluster_plan(arguments: &UpArguments) -> Result<(SelectedStore, Plan), String> {
-    let store: SelectedStore =
-        arguments.store.to_string().parse().map_err(|error: UnknownSystem| error.to_string())?;
+fn cluster_plan(arguments: &UpArguments) -> anyhow::Result<(SelectedStore, Plan)> {
+    let store: SelectedStore = arguments.store.to_string().parse()?;
     store.check_bug(arguments.bug.as_deref())?;
     let (nodes, profile) = store.nodes_and_profile(arguments.nodes)?;
     let plan = Plan::new(profile, nodes, 0, Duration::ZERO);
@@ -80,10 +78,7 @@ fn cluster_plan(arguments: &UpArguments) -> Result<(SelectedStore, Plan), String
 }
 
 /// Runs the cluster until a signal arrives, then deletes its data.
-async fn run_until_signal(
-    store: &SelectedStore,
-    plan: &Plan,
-) -> Result<(), Box<dyn std::error::Error>> {
+async fn run_until_signal(store: &SelectedStore, plan: &Plan) -> anyhow::Result<()> {
     let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().subsec_nanos();
     let parent =
         std::env::temp_dir().join(format!("rashomon-cluster-{}-{now}", std::process::id()));
@@ -118,7 +113,7 @@ async fn supervise(
     cluster: &mut dyn Cluster,
     plan: &Plan,
     directory: &RunDir,
-) -> Result<(), Box<dyn std::error::Error>> {
+) -> anyhow::Result<()> {
     let mut requests = signal(SignalKind::user_defined1())?;
     loop {
         print_addresses(plan, directory, cluster.leader().await.map(|leader| leader.node))?;
@@ -140,11 +135,7 @@ async fn supervise(
 }
 
 /// Prints the node addresses and example `curl` commands.
-fn print_addresses(
-    plan: &Plan,
-    directory: &RunDir,
-    leader: Option<Node>,
-) -> Result<(), Box<dyn std::error::Error>> {
+fn print_addresses(plan: &Plan, directory: &RunDir, leader: Option<Node>) -> anyhow::Result<()> {
     let mut text = format!("{} on {} nodes, until Ctrl-C\n\n", plan.store, plan.nodes);
     let mut example_url = String::new();
     for node in Node::first(plan.nodes) {

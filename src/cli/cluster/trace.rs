@@ -3,6 +3,7 @@
 
 use std::path::PathBuf;
 
+use anyhow::{Context, anyhow};
 use clap::Args;
 use rashomon_builtin::trace::verify::{Verified, VerifyError, verify};
 use rashomon_builtin::trace::{EventId, Order, Traces, order, shiviz};
@@ -53,17 +54,17 @@ fn write_requested_output(
     traces: &Traces,
     verified: Verified,
     arguments: &TraceArguments,
-) -> Result<(), Box<dyn std::error::Error>> {
+) -> anyhow::Result<()> {
     if let Some(out) = &arguments.shiviz {
         let written = OutputKind::Shiviz.write(out, shiviz::export(traces));
-        written.map_err(|error| format!("cannot write {}: {error}", out.display()))?;
+        written.map_err(|error| anyhow!("cannot write {}: {error}", out.display()))?;
     }
     if arguments.merge {
         let lines = traces.merged().into_iter().map(|event| format_event(event) + "\n");
         print(lines.collect::<String>());
     }
     if let [one, other] = arguments.order[..] {
-        let find = |name| traces.get(name).ok_or_else(|| format!("unknown event {name}"));
+        let find = |name| traces.get(name).with_context(|| format!("unknown event {name}"));
         let (one, other) = (find(one)?, find(other)?);
         let relation = match order(one, other) {
             Order::Same => "they are the same event",

@@ -11,9 +11,9 @@ use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::Duration;
 
+use anyhow::{anyhow, bail};
 use clap::Args;
 use rashomon_campaign::internal::options::repeatable;
-use rashomon_campaign::internal::runner::Failure;
 use rashomon_campaign::internal::runner::directory::open_log;
 use rashomon_campaign::internal::runner::executor::{CampaignExecutor, ShardRuns};
 use rashomon_campaign::internal::runner::jobs::{Job, JobKind};
@@ -113,24 +113,24 @@ pub(super) fn run(arguments: &HuntArguments) -> Exit {
 
 /// Returns the selected store, its variants, and the settings, workloads and faults that the hunt
 /// can choose from.
-fn search_space(arguments: &HuntArguments) -> Result<(SelectedStore, Stores, Space), Failure> {
+fn search_space(arguments: &HuntArguments) -> anyhow::Result<(SelectedStore, Stores, Space)> {
     let options = &arguments.options;
     let store = options.stores()?.remove(0);
     let request = options.request(&store)?;
     if request.expect.is_some() {
         let why =
             "it checks each variant of the store against its own claims; use `rashomon campaign`";
-        return Err(format!("--clocks applies to `hunt` only for a store file: {why}").into());
+        bail!("--clocks applies to `hunt` only for a store file: {why}");
     }
     if request.seed > Some(u32::MAX.into()) {
-        return Err(format!("--seed: a hunt's seed is at most {}", u32::MAX).into());
+        bail!("--seed: a hunt's seed is at most {}", u32::MAX);
     }
     let find = |name: &str| registry::find(name).map_err(|it| Unsuitable(it.to_string()));
     let stores = Stores::of(store.0.clone(), request.bug.as_deref(), find)?;
     let mut space = stores.space_of_workloads(request.nodes, options.workloads(&*store.0)?)?;
     match &request.nemesis {
         Some(Nemesis::Kinds(kinds)) => space = space.with_fault_kinds(kinds)?,
-        Some(_) => return Err("--nemesis: a hunt mixes faults by itself; name their kinds".into()),
+        Some(_) => bail!("--nemesis: a hunt mixes faults by itself; name their kinds"),
         None => {}
     }
     if let Some(timeout) = request.operation_timeout {
@@ -178,7 +178,7 @@ fn hunt_plan(
     plan
 }
 
-fn run_hunt(arguments: &HuntArguments, stores: Stores, space: Space) -> Result<Exit, Failure> {
+fn run_hunt(arguments: &HuntArguments, stores: Stores, space: Space) -> anyhow::Result<Exit> {
     let directory = prepare_output_directory(arguments.out.as_deref(), Path::new("runs"), "hunt")?;
     let shard = arguments.shard.unwrap_or(Shard::WHOLE);
     let earlier = Loaded::plan_in(&directory).ok();
@@ -189,10 +189,10 @@ fn run_hunt(arguments: &HuntArguments, stores: Stores, space: Space) -> Result<E
         && earlier.parts != plan.parts
     {
         let command = earlier.parts.first().map_or("", |part| &part.command);
-        let error = Failure::from(format!(
+        let error = anyhow!(
             "{} holds the results of a different command: `{command}`",
             directory.display()
-        ));
+        );
         print_error(&*error, Some("repeat that command, or choose another directory with --out"));
         return Ok(Exit::Usage);
     }

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use rashomon_campaign::internal::runner::Failure;
+use anyhow::{anyhow, bail};
 use rashomon_campaign::internal::runner::executor::CampaignExecutor;
 use rashomon_campaign::internal::runner::limits::CampaignLimits;
 use rashomon_harness::internal::judge::signature::Signature;
@@ -44,7 +44,7 @@ pub(in crate::cli) fn run(run: &Path, budget: Duration, json: bool) -> Exit {
         print_stderr!("no violation: there is nothing to shrink");
         return Exit::Valid;
     };
-    let shrink = || -> Result<Exit, Failure> {
+    let shrink = || -> anyhow::Result<Exit> {
         warnings.iter().for_each(|warning| print_stderr!("warning: {warning}"));
         print_commands_to_be_executed(&store, plan.workload);
         let out = prepare_output_directory(None, &runs, "shrink")?;
@@ -75,16 +75,13 @@ pub(in crate::cli) fn run(run: &Path, budget: Duration, json: bool) -> Exit {
     entered.map_or_else(shrink, Ok).unwrap_or_else(|error| report_failure(&error))
 }
 
-fn read_live_results(run: &RunDir) -> Result<Results, Failure> {
+fn read_live_results(run: &RunDir) -> anyhow::Result<Results> {
     if run.path().join("scenario.toml").exists() {
         let name = run.path().display();
-        return Err(format!(
-            "{name} is a simulated run; shrink it with --scenario {name}/scenario.toml"
-        )
-        .into());
+        bail!("{name} is a simulated run; shrink it with --scenario {name}/scenario.toml");
     }
     let path = run.results();
-    let failed = |error: &dyn std::error::Error| format!("cannot read {}: {error}", path.display());
+    let failed = |error: &dyn std::error::Error| anyhow!("cannot read {}: {error}", path.display());
     let text = fs::read(&path).map_err(|error| failed(&error))?;
-    Ok(Results::from_json(&text).map_err(|error| failed(&error))?)
+    Results::from_json(&text).map_err(|error| failed(&error))
 }

@@ -24,7 +24,7 @@ pub(super) struct LogArguments {
 impl LogArguments {
     /// Returns `store` with the requested logging enabled. Logging is not part of the plan, because
     /// it does not affect the run.
-    pub(super) fn enable_logging(&self, store: SelectedStore) -> Result<SelectedStore, String> {
+    pub(super) fn enable_logging(&self, store: SelectedStore) -> anyhow::Result<SelectedStore> {
         if !(self.log_net_send || self.log_net_recv || self.log_stderr) {
             return Ok(store);
         }
@@ -32,6 +32,7 @@ impl LogArguments {
         console.sent = self.log_net_send;
         console.received = self.log_net_recv;
         console.stderr = self.log_stderr;
-        console.system(&store.0.name()).map(|system| SelectedStore(system, store.1.clone()))
+        let system = console.system(&store.0.name()).map_err(anyhow::Error::msg)?;
+        Ok(SelectedStore(system, store.1))
     }
 }

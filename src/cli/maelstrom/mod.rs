@@ -9,6 +9,7 @@ mod workload;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use anyhow::{Context, anyhow, bail};
 use clap::builder::PossibleValuesParser;
 use clap::{ArgAction, Args, Subcommand};
 use rand::rngs::Xoshiro256PlusPlus;
@@ -161,7 +162,7 @@ pub(super) fn run(arguments: &MaelstromArguments) -> Exit {
         let seed = arguments.seed.map_or_else(random_seed, |seed| seed.wrapping_add(index.into()));
         let (store, plan) = match build_plan(arguments, seed) {
             Ok(planned) => planned,
-            Err(error) => return fail(Exit::Usage, &*Box::<dyn std::error::Error>::from(error)),
+            Err(error) => return fail(Exit::Usage, &*error),
         };
         if index == 0
             && plan.nodes == 1
@@ -188,7 +189,7 @@ pub(super) fn run(arguments: &MaelstromArguments) -> Exit {
     Exit::Valid
 }
 
-fn build_plan(arguments: &TestArguments, seed: u64) -> Result<(SelectedStore, Plan), String> {
+fn build_plan(arguments: &TestArguments, seed: u64) -> anyhow::Result<(SelectedStore, Plan)> {
     let setup = build_setup(arguments)?;
     let mut kinds = arguments.nemesis.clone();
     if kinds.0.len() == FaultKind::ALL.len() {
@@ -197,9 +198,7 @@ fn build_plan(arguments: &TestArguments, seed: u64) -> Result<(SelectedStore, Pl
     if let Some(kind) =
         kinds.0.iter().find(|it| ![NETWORK_FAULTS, PROCESS_FAULTS].concat().contains(it))
     {
-        return Err(format!(
-            "--nemesis {kind}: Maelstrom nodes support only partition, link, kill and pause"
-        ));
+        bail!("--nemesis {kind}: Maelstrom nodes support only partition, link, kill and pause");
     }
     let mut options = arguments.options.options(setup.workload).to_string();
     if PROCESS_FAULTS.iter().any(|kind| kinds.0.contains(kind)) {
@@ -210,11 +209,12 @@ fn build_plan(arguments: &TestArguments, seed: u64) -> Result<(SelectedStore, Pl
     } else {
         let names = node_names(arguments)?;
         let count = u16::try_from(names.len()).ok().filter(|count| *count <= NODES_MAX);
-        let count = count.ok_or(format!("--nodes: there can be at most {NODES_MAX} nodes"))?;
+        let count =
+            count.with_context(|| format!("--nodes: there can be at most {NODES_MAX} nodes"))?;
         (count, format!("{setup},names={}{options}", names.join("+")))
     };
     let time = arguments.time_limit;
-    let store: SelectedStore = store.parse().map_err(|error| format!("{error}"))?;
+    let store: SelectedStore = store.parse()?;
     if nodes == 1 {
         kinds.0.retain(|kind| !NETWORK_FAULTS.contains(kind));
     }
@@ -231,7 +231,7 @@ fn build_plan(arguments: &TestArguments, seed: u64) -> Result<(SelectedStore, Pl
         expect: arguments.options.guarantees(setup.workload),
         ..Request::default()
     };
-    let mut plan = request.plan(&*store.0).map_err(|error| error.0)?;
+    let mut plan = request.plan(&*store.0)?;
     plan.rate = arguments.rate;
     plan.operations = (!has_operations).then(Script::default);
     let kinds = plan.faults.kinds();
@@ -246,10 +246,10 @@ fn build_plan(arguments: &TestArguments, seed: u64) -> Result<(SelectedStore, Pl
 
 /// Returns the node names from `--nodes-file`, `--nodes` and `--node`, in the order that Maelstrom
 /// uses. The default is n1 to n5.
-fn node_names(arguments: &TestArguments) -> Result<Vec<String>, String> {
+fn node_names(arguments: &TestArguments) -> anyhow::Result<Vec<String>> {
     let mut names = Vec::new();
     if let Some(path) = &arguments.nodes_file {
-        let problem = |why: String| format!("--nodes-file {}: {why}", path.display());
+        let problem = |why: String| anyhow!("--nodes-file {}: {why}", path.display());
         let text = std::fs::read_to_string(path).map_err(|error| problem(error.to_string()))?;
         names.extend(text.split_whitespace().map(str::to_owned));
         if names.is_empty() {
@@ -261,37 +261,40 @@ fn node_names(arguments: &TestArguments) -> Result<Vec<String>, String> {
         names.extend((1..=5).map(|number| format!("n{number}")));
     }
     match names.iter().find(|name| name.contains(['+', ','])) {
-        Some(name) => Err(format!("the node name {name:?} must not contain `+` or `,`")),
+        Some(name) => Err(anyhow!("the node name {name:?} must not contain `+` or `,`")),
         None => Ok(names),
     }
 }
 
-fn build_setup(arguments: &TestArguments) -> Result<Setup, String> {
+fn build_setup(arguments: &TestArguments) -> anyhow::Result<Setup> {
     const DASHES: [char; 3] = ['\u{2013}', '\u{2014}', '\u{2212}'];
     if let Some(word) = arguments.words.iter().find(|word| word.starts_with(DASHES)) {
         let flag = word.trim_start_matches(|sign| sign == '-' || DASHES.contains(&sign));
-        return Err(format!(
+        bail!(
             "`{word}` begins with a typographic dash; write `--{flag}` with two hyphens, or put it after \
              `--` if it is an argument of the nodes"
-        ));
+        );
     }
     let mut bin = arguments.bin.clone();
     if !Path::new(&bin).is_file() {
-        return Err(format!("--bin {bin}: no such file"));
+        bail!("--bin {bin}: no such file");
     }
     if !bin.contains('/') {
         bin = format!("./{bin}");
     }
     let latency = Latency {
         mean_ms: arguments.latency,
-        spread: parse_name("distribution", &LatencyDistribution::NAMES, &arguments.latency_dist)?,
+        spread: parse_name("distribution", &LatencyDistribution::NAMES, &arguments.latency_dist)
+            .map_err(anyhow::Error::msg)?,
     };
     let mut setup = Setup {
-        workload: parse_name("workload", &Protocol::NAMES, &arguments.workload)?,
+        workload: parse_name("workload", &Protocol::NAMES, &arguments.workload)
+            .map_err(anyhow::Error::msg)?,
         bin,
         args: String::new(),
         latency,
-        topology: parse_name("topology", &Topology::NAMES, &arguments.topology)?,
+        topology: parse_name("topology", &Topology::NAMES, &arguments.topology)
+            .map_err(anyhow::Error::msg)?,
         availability: arguments.availability,
         recovery_s: arguments.recovery,
     };
@@ -300,7 +303,7 @@ fn build_setup(arguments: &TestArguments) -> Result<Setup, String> {
 }
 
 /// Parses a number of clients, either in total (`10`) or per node (`2n`).
-fn parse_concurrency(text: &str, nodes: u16) -> Result<u16, String> {
+fn parse_concurrency(text: &str, nodes: u16) -> anyhow::Result<u16> {
     let count = match text.strip_suffix('n') {
         Some(per_node) => {
             per_node.parse::<u16>().ok().and_then(|per_node| per_node.checked_mul(nodes))
@@ -308,7 +311,7 @@ fn parse_concurrency(text: &str, nodes: u16) -> Result<u16, String> {
         None => text.parse().ok(),
     };
     let count = count.filter(|count| (1..=1000).contains(count));
-    count.ok_or_else(|| format!("--concurrency {text}: write a number of clients up to 1000, or a number per node such as 2n"))
+    count.with_context(|| format!("--concurrency {text}: write a number of clients up to 1000, or a number per node such as 2n"))
 }
 
 /// Returns the network faults to choose from, as schedule text, for a cluster of at least two nodes. The
@@ -353,11 +356,11 @@ fn maelstrom_schedule(
     interval: Duration,
     time: Duration,
     seed: u64,
-) -> Result<FaultPlan, String> {
+) -> anyhow::Result<FaultPlan> {
     if interval < (time / MAX_NEMESIS_INTERVALS).max(Duration::from_millis(1)) {
-        return Err(format!(
+        bail!(
             "--nemesis-interval must be at least 1ms, and at least 1/{MAX_NEMESIS_INTERVALS} of --time-limit"
-        ));
+        );
     }
     let mut rng = Xoshiro256PlusPlus::seed_from_u64(seed);
     let mut steps = vec![format!("seed {seed}")];
@@ -379,7 +382,7 @@ fn maelstrom_schedule(
             is_healed = !is_healed;
         }
     }
-    let steps = steps.join("\n").parse().map_err(|error| format!("--nemesis-interval: {error}"))?;
+    let steps = steps.join("\n").parse().map_err(|error| anyhow!("--nemesis-interval: {error}"))?;
     Ok(FaultPlan::Given(steps))
 }
 
@@ -396,7 +399,7 @@ mod tests {
         let words = format!("maelstrom test --bin Cargo.toml {words}");
         match parse(words.split_whitespace().map(str::to_owned)) {
             Ok(Command::Maelstrom(MaelstromArguments { command: MaelstromCommand::Test(it) })) => {
-                build_plan(&it, 1).map(|(_, plan)| plan)
+                build_plan(&it, 1).map(|(_, plan)| plan).map_err(|error| error.to_string())
             }
             other => panic!("{words}: {other:?}"),
         }

@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use anyhow::anyhow;
 use clap::Args;
 use rashomon_campaign::internal::runner::page::{APPLIED_ISSUES_FILE, render_page};
 use rashomon_campaign::internal::runner::reported::{applied_issues, common_directory};
@@ -38,13 +39,11 @@ pub(crate) struct MergeArguments {
     summary_options: SummaryOptions,
 }
 
-type Failure = Box<dyn std::error::Error>;
-
 pub(crate) fn run(arguments: &MergeArguments) -> Exit {
     merge_shards(arguments).unwrap_or_else(|error| fail(Exit::Usage, &*error))
 }
 
-fn merge_shards(arguments: &MergeArguments) -> Result<Exit, Failure> {
+fn merge_shards(arguments: &MergeArguments) -> anyhow::Result<Exit> {
     let (options, path) = (&arguments.summary_options, arguments.directories[0].display());
     let directories: Vec<PathBuf> =
         arguments.directories.iter().flat_map(|it| searched(it)).collect();
@@ -71,13 +70,13 @@ fn merge_shards(arguments: &MergeArguments) -> Result<Exit, Failure> {
         (Some(campaign), ..) => print_campaign(campaign, arguments),
         _ if !options.is_text_or_json_only() => {
             let problem = "--against, --known, --markdown and --junit apply only to the results of a campaign";
-            Err(format!("{problem}, and {path} contains none").into())
+            Err(anyhow!("{problem}, and {path} contains none"))
         }
         (_, Some(seeds), _) => Ok(sim::shards::print_merged(seeds, options.is_json())),
         (.., Some(keys)) => Ok(check::shards::print_merged(keys, options.is_json())),
         (None, None, None) => {
             let commands = "`campaign`, `hunt`, `sim --shard` or `check --shard`";
-            Err(format!("{path} contains no results of {commands}").into())
+            Err(anyhow!("{path} contains no results of {commands}"))
         }
     }
 }
@@ -91,7 +90,7 @@ struct Campaign {
 }
 
 impl Mergeable for Campaign {
-    fn read(directory: &Path) -> Result<Vec<Self>, Failure> {
+    fn read(directory: &Path) -> anyhow::Result<Vec<Self>> {
         match Loaded::read(directory) {
             Ok(merged) => Ok(vec![Campaign {
                 merged,
@@ -125,7 +124,7 @@ impl Mergeable for Campaign {
 fn print_campaign(
     Campaign { merged, paths, earlier }: Campaign,
     arguments: &MergeArguments,
-) -> Result<Exit, Failure> {
+) -> anyhow::Result<Exit> {
     let options = &arguments.summary_options;
     let baseline = options.baseline()?;
     let path = common_directory(&paths);
@@ -175,7 +174,7 @@ pub(super) fn has_results(directory: &Path) -> bool {
 }
 
 /// Merges the campaign, hunt or range of seeds in `directory`, if there is one, and renders its page.
-pub(super) fn page_of(directory: &Path) -> Result<Option<MergedPage>, Failure> {
+pub(super) fn page_of(directory: &Path) -> anyhow::Result<Option<MergedPage>> {
     let directories = searched(directory);
     let Some(Campaign { merged, paths, .. }) = merge(&directories)? else {
         let seeds = merge(&directories)?.map(sim::shards::merged_view);

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use anyhow::anyhow;
 use rashomon_campaign::internal::output::OutputKind;
 use rashomon_checker::internal::common::text::one_line;
 use rashomon_harness::internal::text::text_file;
@@ -19,10 +20,10 @@ pub(in crate::cli) struct PageFile {
 
 impl PageFile {
     /// Returns `output`, or else `default`. Fails if that must not be overwritten.
-    pub(in crate::cli) fn new(default: PathBuf, output: Option<&Path>) -> Result<Self, String> {
+    pub(in crate::cli) fn new(default: PathBuf, output: Option<&Path>) -> anyhow::Result<Self> {
         let path = output.map_or(default, Path::to_owned);
         match OutputKind::Page.overwrite_error(&path) {
-            Some(refusal) => Err(format!("{refusal}; choose another path with --output")),
+            Some(refusal) => Err(anyhow!("{refusal}; choose another path with --output")),
             None => Ok(PageFile { path, directory: None, fallback: None }),
         }
     }
@@ -32,7 +33,7 @@ impl PageFile {
     pub(in crate::cli) fn in_directory(
         default: PathBuf,
         output: Option<&Path>,
-    ) -> Result<Self, String> {
+    ) -> anyhow::Result<Self> {
         let directory = real_parent(&default);
         let name = directory.as_deref().and_then(Path::file_name).filter(|_| output.is_none());
         let fallback = name.map(|name| PathBuf::from(format!("{}.html", name.to_string_lossy())));

@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use anyhow::{anyhow, bail};
 use clap::Args;
 use rashomon_campaign::internal::runner::page::PAGE_FILE;
 use rashomon_checker::internal::common::text::one_line;
@@ -38,22 +39,18 @@ pub(crate) struct ReportArguments {
     spec_arguments: SpecArguments,
 }
 
-type Failure = Box<dyn std::error::Error>;
-
 pub(crate) fn run(arguments: &ReportArguments) -> Exit {
     report(&arguments.path, arguments).unwrap_or_else(|error| fail(Exit::Usage, &*error))
 }
 
-fn report(path: &Path, arguments: &ReportArguments) -> Result<Exit, Failure> {
+fn report(path: &Path, arguments: &ReportArguments) -> anyhow::Result<Exit> {
     let output = arguments.output.as_deref();
     if path.as_os_str() == "-" || !path.is_dir() || RunDir::open(path).history().is_file() {
         return html_report::run(path, output, &arguments.spec_arguments);
     }
     if RunDir::open(path).plan().is_file() {
         let path = one_line(path.display());
-        return Err(
-            format!("{path} has no history: the run ended before its workload began").into()
-        );
+        bail!("{path} has no history: the run ended before its workload began");
     }
     let is_comparison = path.join(compare::DATA_FILE).is_file();
     let latest = path.join("latest");
@@ -67,24 +64,21 @@ fn report(path: &Path, arguments: &ReportArguments) -> Result<Exit, Failure> {
             [history] => return html_report::run(history, output, &arguments.spec_arguments),
             [first, ..] => {
                 let [path, first] = [path, first].map(|path| one_line(path.display()));
-                return Err(
-                    format!("{path} holds several histories; name one, such as {first}").into()
-                );
+                bail!("{path} holds several histories; name one, such as {first}");
             }
         }
     }
     if let Some(flag) = arguments.spec_arguments.first_given_flag() {
         let path = one_line(path.display());
-        return Err(format!(
+        bail!(
             "{flag} applies only to a history or a single run, and {path} is neither; leave it out, \
              or name one run"
-        )
-        .into());
+        );
     }
     if is_comparison { report_comparison(path, output) } else { report_summary(path, output) }
 }
 
-fn report_comparison(directory: &Path, output: Option<&Path>) -> Result<Exit, Failure> {
+fn report_comparison(directory: &Path, output: Option<&Path>) -> anyhow::Result<Exit> {
     let stored = StoredComparison::read(directory)?;
     let own_page = directory.join(compare::PAGE_FILE);
     let file = PageFile::in_directory(own_page.clone(), output)?;
@@ -101,7 +95,7 @@ fn report_comparison(directory: &Path, output: Option<&Path>) -> Result<Exit, Fa
         Err(why) => {
             let problem = format!("cannot rebuild {}: {why}", one_line(own_page.display()));
             let Ok(page) = fs::read_to_string(&own_page) else {
-                return Err(format!("{problem}; repeat it with `{}`", stored.reproduce).into());
+                bail!("{problem}; repeat it with `{}`", stored.reproduce);
             };
             print_stderr!("warning: {problem}; this is the page that the comparison wrote");
             let verdict = stored.verdict().as_str();
@@ -119,9 +113,9 @@ fn report_comparison(directory: &Path, output: Option<&Path>) -> Result<Exit, Fa
 }
 
 /// Reports a campaign, a hunt or a range of seeds.
-fn report_summary(directory: &Path, output: Option<&Path>) -> Result<Exit, Failure> {
+fn report_summary(directory: &Path, output: Option<&Path>) -> anyhow::Result<Exit> {
     let Some(MergedPage { mut view, page, place, exit }) = merge::page_of(directory)? else {
-        return Err(nothing_to_report(directory).into());
+        return Err(nothing_to_report(directory));
     };
     let file = PageFile::in_directory(place.join(PAGE_FILE), output)?;
     view.page_path = file.write_with_links(&page);
@@ -141,12 +135,12 @@ fn first_run_in(directory: &Path) -> Option<PathBuf> {
 }
 
 /// Returns the error for a directory without results.
-fn nothing_to_report(directory: &Path) -> String {
+fn nothing_to_report(directory: &Path) -> anyhow::Error {
     let remedy = match first_run_in(directory) {
         Some(run) => format!("name a directory inside it, such as {}", one_line(run.display())),
         None => "name a history file, or a directory such as runs/latest".to_owned(),
     };
-    format!(
+    anyhow!(
         "{} holds no history, and no results of `compare`, `campaign`, `hunt` or `sim`; {remedy}",
         one_line(directory.display())
     )

@@ -5,6 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use anyhow::anyhow;
 use clap::Args;
 use rashomon_checker::internal::common::text::one_line;
 use rashomon_harness::internal::text::figures::many;
@@ -78,8 +79,8 @@ fn open_index(directory: &Path) -> Index {
 
 fn report_no_runs(directory: &Path) -> Exit {
     let error =
-        format!("there are no runs in {}: name their directory with --out", directory.display());
-    print_error(&*Box::<dyn std::error::Error>::from(error), None);
+        anyhow!("there are no runs in {}: name their directory with --out", directory.display());
+    print_error(&*error, None);
     Exit::Usage
 }
 

@@ -1,8 +1,8 @@
 //! Applies `--clocks`. For a store file it is shorthand for the setting `clocks`, and for any other
 //! store it amends the guarantees to check.
 
+use anyhow::bail;
 use rashomon_campaign::internal::options::PlanOptions;
-use rashomon_campaign::internal::runner::Failure;
 
 use super::RunOptions;
 use crate::cli::shared::system::SelectedStore;
@@ -12,7 +12,7 @@ impl RunOptions {
     pub(super) fn with_clocks_setting(
         &self,
         store: SelectedStore,
-    ) -> Result<SelectedStore, Failure> {
+    ) -> anyhow::Result<SelectedStore> {
         let Some(clocks) = self.plan.clocks.filter(|_| store.is_file()) else {
             return Ok(store);
         };
@@ -22,13 +22,13 @@ impl RunOptions {
         if changed.0.properties().has_unstated_clocks || has_others {
             let remedy = format!("write `clocks = \"{clocks}\"` in the file");
             let name = &store.1;
-            return Err(format!("--clocks: a setting of {name} is in the way; {remedy}").into());
+            bail!("--clocks: a setting of {name} is in the way; {remedy}");
         }
         Ok(changed)
     }
 
     /// Warns if `--clocks` affects none of the guarantees to check in `stores`.
-    pub(super) fn check_clocks_apply(&self, stores: &[SelectedStore]) -> Result<(), Failure> {
+    pub(super) fn check_clocks_apply(&self, stores: &[SelectedStore]) -> anyhow::Result<()> {
         let mut applies = self.plan.clocks.is_none();
         for store in stores.iter().filter(|_| self.plan.clocks.is_some()) {
             applies |=

@@ -59,7 +59,7 @@ pub(super) struct RunOptions {
 }
 
 /// Parses `--expect`, and gives its store the full name.
-fn parse_expectation(text: &str) -> Result<Expectation, Box<dyn std::error::Error + Send + Sync>> {
+fn parse_expectation(text: &str) -> anyhow::Result<Expectation> {
     let mut expectation: Expectation = text.parse()?;
     let store = expectation.store.as_deref().map(registry::find).transpose()?;
     expectation.store = store.map(|store| store.name());

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use anyhow::{anyhow, bail};
 use rashomon_builtin::settings::parse_store;
 use rashomon_campaign::internal::options::Expectation;
-use rashomon_campaign::internal::runner::Failure;
 use rashomon_checker::verdict::Guarantees;
 use rashomon_harness::internal::planning::request::{Nemesis, Request};
 use rashomon_harness::plan::WorkloadName;
@@ -38,7 +38,7 @@ impl RunOptions {
     }
 
     /// Returns at least one store.
-    pub(in crate::cli) fn stores(&self) -> Result<Vec<SelectedStore>, Failure> {
+    pub(in crate::cli) fn stores(&self) -> anyhow::Result<Vec<SelectedStore>> {
         let default = [if self.commands.has_commands() { NO_NODES } else { "raft" }.to_owned()];
         let names = if self.store.is_empty() { &default[..] } else { &self.store };
         let stores: Vec<_> = names.iter().map(|name| self.store(name)).collect::<Result<_, _>>()?;
@@ -47,19 +47,19 @@ impl RunOptions {
                 self.plan.expect[..index].iter().any(|earlier| earlier.store == *name);
             match name {
                 None if is_repeated => {
-                    Err("--expect is given twice; separate guarantees by commas")?;
+                    bail!("--expect is given twice; separate guarantees by commas");
                 }
                 Some(name) if is_repeated => {
                     print_stderr!("warning: only the first --expect for {name} applies");
                 }
                 Some(name) if !stores.iter().any(|store| self.is_named(store, name)) => {
-                    Err(format!("--expect: {name} is not one of the stores being tested"))?;
+                    bail!("--expect: {name} is not one of the stores being tested");
                 }
                 _ => {}
             }
         }
         if self.no_confine && !stores.iter().any(SelectedStore::is_file) {
-            return Err(NO_CONFINE_NEEDS_FILE.into());
+            bail!(NO_CONFINE_NEEDS_FILE);
         }
         self.check_clocks_apply(&stores)?;
         Ok(stores)
@@ -73,12 +73,12 @@ impl RunOptions {
     }
 
     /// Returns the store called `name`, with the options that are shorthand for its settings.
-    fn store(&self, name: &str) -> Result<SelectedStore, Failure> {
+    fn store(&self, name: &str) -> anyhow::Result<SelectedStore> {
         let mut store = name.parse::<SelectedStore>()?;
         if self.sim && parse_store(&store.to_string()).is_err() {
             let names: Vec<&str> = Store::ALL.iter().map(|store| store.name()).collect();
             let names = names.join(", ");
-            return Err(format!("{name} cannot be simulated; choose one of {names}").into());
+            bail!("{name} cannot be simulated; choose one of {names}");
         }
         for (option, name, path) in [
             ("--config takes a database's configuration file", "config", &self.config),
@@ -86,7 +86,7 @@ impl RunOptions {
         ] {
             if let Some(path) = path {
                 let changed = store.with_setting(&format!("{name}={path}"));
-                store = changed.map_err(|error| format!("{option}: {error}"))?;
+                store = changed.map_err(|error| anyhow!("{option}: {error}"))?;
             }
         }
         if self.no_confine && store.is_file() {
@@ -101,7 +101,7 @@ impl RunOptions {
     pub(in crate::cli) fn expectation(
         &self,
         store: &SelectedStore,
-    ) -> Result<Option<Guarantees>, Failure> {
+    ) -> anyhow::Result<Option<Guarantees>> {
         let is_own = |expectation: &&Expectation| {
             expectation.store.as_ref().is_some_and(|name| self.is_named(store, name))
         };
@@ -114,18 +114,16 @@ impl RunOptions {
     pub(in crate::cli) fn workloads(
         &self,
         store: &dyn System,
-    ) -> Result<Vec<WorkloadName>, Failure> {
+    ) -> anyhow::Result<Vec<WorkloadName>> {
         let workloads = self.commands.workloads(store, &self.plan.workload)?;
         if self.sim && workloads.iter().any(|workload| workload.commands().is_some()) {
-            return Err(
-                "--sim cannot run commands, which need real processes; leave out --sim".into()
-            );
+            bail!("--sim cannot run commands, which need real processes; leave out --sim");
         }
         Ok(workloads)
     }
 
     /// Returns the run that the options ask of `store`.
-    pub(in crate::cli) fn request(&self, store: &SelectedStore) -> Result<Request, Failure> {
+    pub(in crate::cli) fn request(&self, store: &SelectedStore) -> anyhow::Result<Request> {
         store.check_bug(self.bug.first().map(String::as_str))?;
         let expect = self.expectation(store)?;
         let workload = self.workloads(&*store.0)?.first().copied();
@@ -140,7 +138,7 @@ impl RunOptions {
 }
 
 /// Checks that the simulator can carry out `request`.
-fn check_simulated(request: &Request) -> Result<(), String> {
+fn check_simulated(request: &Request) -> anyhow::Result<()> {
     let timeouts = Duration::from_millis(100)..=Duration::from_secs(60);
     let workload = request.workload.unwrap_or_default();
     if workload.value_size().is_some() {
@@ -149,14 +147,14 @@ fn check_simulated(request: &Request) -> Result<(), String> {
         );
     }
     if !(1.0..=3_600.0).contains(&request.time_limit.as_secs_f64()) {
-        Err("--time-limit must be between 1s and 1h".into())
+        Err(anyhow!("--time-limit must be between 1s and 1h"))
     } else if request.rate * request.time_limit.as_secs_f64() > SIMULATED_OPERATIONS_MAX {
         let remedy = "lower --rate or --time-limit";
-        Err(format!("a simulated run has at most {SIMULATED_OPERATIONS_MAX} operations; {remedy}"))
+        Err(anyhow!("a simulated run has at most {SIMULATED_OPERATIONS_MAX} operations; {remedy}"))
     } else if request.operation_timeout.is_some_and(|timeout| !timeouts.contains(&timeout)) {
-        Err("--operation-timeout must be from 100ms to 1m in a simulation".into())
+        Err(anyhow!("--operation-timeout must be from 100ms to 1m in a simulation"))
     } else if let Some(Nemesis::Schedule(schedule)) = &request.nemesis {
-        schedule.check_simulated().map_err(|why| format!("--schedule: {why}"))
+        schedule.check_simulated().map_err(|why| anyhow!("--schedule: {why}"))
     } else {
         Ok(())
     }

@@ -1,6 +1,7 @@
 //! The options that do not apply to a command or to a simulation. They are left out of its help, and
 //! giving one is an error that says why.
 
+use anyhow::bail;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Command};
 
@@ -63,13 +64,13 @@ pub(in crate::cli) fn given<'a>(parser: &'a Command, matches: &ArgMatches) -> Ve
 }
 
 /// Checks that all `given` options apply to `command`.
-pub(in crate::cli) fn check(command: &str, given: &[&Arg]) -> Result<(), String> {
+pub(in crate::cli) fn check(command: &str, given: &[&Arg]) -> anyhow::Result<()> {
     let has_sim_flag = given.iter().any(|option| option.get_id() == "sim");
     for option in given {
         let Some(why) = why_not(command, has_sim_flag, option) else { continue };
         let flag = option.get_long().unwrap_or(" COMMAND");
         let mode = if why_not(command, false, option).is_none() { " --sim" } else { "" };
-        return Err(format!("--{flag} does not apply to `{command}{mode}`: {why}"));
+        bail!("--{flag} does not apply to `{command}{mode}`: {why}");
     }
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! The settings of a simulated search for bugs, in which each seed chooses what the options leave
 //! open.
 
-use rashomon_campaign::internal::runner::Failure;
+use anyhow::{anyhow, bail};
 use rashomon_harness::internal::plan::client_flags::ClientFlags;
 use rashomon_harness::internal::planning::capabilities::Capabilities;
 use rashomon_harness::internal::planning::request::{Nemesis, Request, check_schedule};
@@ -34,48 +34,47 @@ impl RunOptions {
         &self,
         store: &SelectedStore,
         faults: &str,
-    ) -> Result<Settings, Failure> {
+    ) -> anyhow::Result<Settings> {
         let mut options = self.clone();
         options.plan.nemesis.clear();
         options.plan.workload.retain(|name| name != ANY);
         let request = options.request(store)?;
         if request.expect.is_some() && request.workload.is_none() {
             let flag = if self.plan.expect.is_empty() { "--clocks" } else { "--expect" };
-            Err(format!(
-                "{flag} needs a --workload, because `any` also varies what the store promises"
-            ))?;
+            bail!("{flag} needs a --workload, because `any` also varies what the store promises");
         }
         store.0.properties().setup_notes.iter().for_each(|note| print_stderr!("note: {note}"));
         let (nodes, profile) = store.nodes_and_profile(request.nodes)?;
         let (time, interval) = (request.time_limit, request.nemesis_interval);
         let (swarm, walk) = (faults == "swarm", faults == WALK);
         let requested = if swarm || walk { "all" } else { faults }.parse::<FaultKinds>();
-        let requested = requested.map_err(|error| format!("--nemesis: {error}"))?;
+        let requested = requested.map_err(|error| anyhow!("--nemesis: {error}"))?;
         let is_all = requested.0.len() == FaultKind::ALL.len();
         let nemesis =
-            supported_kinds(requested, &profile).map_err(|why| format!("--nemesis: {why}"))?;
+            supported_kinds(requested, &profile).map_err(|why| anyhow!("--nemesis: {why}"))?;
         // An interval gives the faults of a live run, without those that void the store's guarantees.
         let unsuitable = FaultKinds(&nemesis.0 - &profile.mixed_faults().0);
-        let schedule = match request.nemesis {
+        let plan = match request.nemesis {
             Some(_) if swarm || walk => {
-                Err(format!("--nemesis {faults} generates its own schedule; remove --schedule"))
+                bail!("--nemesis {faults} generates its own schedule; remove --schedule")
             }
             Some(Nemesis::Schedule(schedule)) => {
                 check_schedule(&schedule, &profile, nodes, time)?;
                 Capabilities::of_profile(profile.clone(), nodes).check_faults(&schedule)?;
-                FaultPlan::Given(schedule).schedule_at(interval)
+                FaultPlan::Given(schedule)
             }
             _ if interval.is_some() && walk => {
-                Err("--nemesis walk chooses its own timing; remove --nemesis-interval".into())
+                bail!("--nemesis walk chooses its own timing; remove --nemesis-interval")
             }
-            _ if interval.is_some() && !is_all && !unsuitable.0.is_empty() => Err(format!(
+            _ if interval.is_some() && !is_all && !unsuitable.0.is_empty() => bail!(
                 "--nemesis-interval: random {unsuitable} faults do not suit {store}; remove them from --nemesis"
-            )),
+            ),
             _ => {
                 let kinds = FaultKinds(&nemesis.0 - &unsuitable.0);
-                FaultPlan::Drawn { kinds, swarm, seed: 0, time, nodes }.schedule_at(interval)
+                FaultPlan::Drawn { kinds, swarm, seed: 0, time, nodes }
             }
-        }?;
+        };
+        let schedule = plan.schedule_at(interval).map_err(anyhow::Error::msg)?;
         let SelectedStore(_, typed_name) = store;
         // A schedule refers to nodes by name, so the cluster size must not be random.
         let fixed_nodes = request.nodes.or(schedule.as_ref().map(|_| nodes));

@@ -4,6 +4,7 @@ use std::fs::OpenOptions;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
+use anyhow::anyhow;
 use clap::Args;
 use rashomon_harness::internal::text::text_file;
 use rashomon_systems::internal::store_file::containers::compose::starter::store_file_for_compose;
@@ -93,7 +94,7 @@ pub(crate) fn run(arguments: &InitArguments) -> Exit {
     match result {
         Ok(()) => Exit::Valid,
         Err((error, hint)) => {
-            print_error(&*Box::<dyn std::error::Error>::from(error), hint);
+            print_error(&*anyhow!(error), hint);
             Exit::Usage
         }
     }

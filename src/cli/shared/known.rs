@@ -30,7 +30,7 @@ struct KnownFile {
     issues: KnownIssues,
 }
 
-fn read_known_issues(path: &str) -> Result<KnownFile, String> {
+fn read_known_issues(path: &str) -> anyhow::Result<KnownFile> {
     Ok(KnownFile { path: path.into(), issues: KnownIssues::read(Path::new(path))? })
 }
 

@@ -2,11 +2,11 @@
 //! exit code.
 
 use std::collections::BTreeSet;
-use std::error::Error;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use anyhow::anyhow;
 use clap::Args;
 use parking_lot::Mutex;
 use rashomon_harness::internal::directory::store_name::as_given;
@@ -63,10 +63,10 @@ pub(crate) fn execute_plan(
     heal::clean_up_earlier_runs(&output.out);
     let prepared = plan.create_directory(&output.out).map_err(|error| {
         let out = output.out.display();
-        format!("cannot create a run directory in {out}: {error}; choose another with --out").into()
+        anyhow!("cannot create a run directory in {out}: {error}; choose another with --out")
     });
     let runtime = || tokio::runtime::Builder::new_multi_thread().enable_all().build();
-    let prepared: Result<_, Box<dyn Error>> = prepared.and_then(|it| Ok((it, runtime()?)));
+    let prepared: anyhow::Result<_> = prepared.and_then(|it| Ok((it, runtime()?)));
     let (directory, runtime) = match prepared {
         Ok(prepared) => prepared,
         Err(error) => return fail(Exit::Infrastructure, &*error),

@@ -6,11 +6,11 @@
 //! outer process writes one byte per signal, because its direct children (`unshare` and a shell) do
 //! not forward signals.
 
-use std::error::Error;
 use std::io::{Read, Write};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 
+use anyhow::{anyhow, bail};
 use rashomon_harness::system::{System, SystemError};
 use rashomon_nemesis::internal::inject::hosts::loopback::protection::Protection;
 use rashomon_nemesis::internal::inject::hosts::loopback::sandbox::{
@@ -62,7 +62,7 @@ pub(super) fn enter(stores: &[&dyn System], needs_disks: bool) -> Option<Exit> {
 fn create(
     stores: &[&dyn System],
     needs_disks: bool,
-) -> Result<(std::process::Command, Option<SandboxGuard>), Box<dyn Error>> {
+) -> anyhow::Result<(std::process::Command, Option<SandboxGuard>)> {
     // Mounting disks requires real root, not root in a user namespace.
     let is_root = needs_disks && can_mount_volumes();
     let with_namespaces =
@@ -87,11 +87,11 @@ fn create(
         if let tools @ [_, ..] = &Tool::missing(&Tool::SANDBOX)[..] {
             prepare(stores, tools)?;
         }
-        return Err(format!("{why}\n{remedy}").into());
+        bail!("{why}\n{remedy}");
     }
     prepare(stores, &[])?;
     let (command, guard) = sandbox_without_namespaces(&program)
-        .map_err(|error| format!("nodes cannot run without namespaces here: {error}\n{remedy}"))?;
+        .map_err(|error| anyhow!("nodes cannot run without namespaces here: {error}\n{remedy}"))?;
     if verbosity() == Detail::Verbose {
         write_stderr(format!(
             "note: {reason}, so the nodes run on loopback addresses, where other users \
@@ -136,7 +136,7 @@ fn watch_outer_process() {
     std::process::exit(Exit::Terminated.code().into());
 }
 
-async fn run_in_sandbox(mut command: Command) -> Result<Exit, Box<dyn Error>> {
+async fn run_in_sandbox(mut command: Command) -> anyhow::Result<Exit> {
     let (mut socket, inner_end) = UnixStream::pair()?;
     socket.set_nonblocking(true)?;
     command
@@ -168,9 +168,9 @@ async fn run_in_sandbox(mut command: Command) -> Result<Exit, Box<dyn Error>> {
     let has_started = matches!(socket.read(&mut [0]), Ok(1));
     match status.code().and_then(Exit::of_code) {
         Some(exit) if has_started => Ok(exit),
-        None if has_started => Err(format!("the run in the sandbox ended with {status}").into()),
+        None if has_started => Err(anyhow!("the run in the sandbox ended with {status}")),
         // The inner process rejected its arguments and has already printed the error.
         Some(Exit::Usage) => Ok(Exit::Usage),
-        _ => Err(format!("the sandbox could not start ({status}); see `rashomon doctor`").into()),
+        _ => Err(anyhow!("the sandbox could not start ({status}); see `rashomon doctor`")),
     }
 }

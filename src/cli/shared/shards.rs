@@ -6,6 +6,7 @@
 use std::path::{Path, PathBuf};
 use std::{fmt, fs};
 
+use anyhow::anyhow;
 use rashomon_campaign::internal::output::OutputKind;
 use rashomon_checker::internal::common::sort;
 use rashomon_checker::internal::verdict::finding::Finding;
@@ -17,12 +18,10 @@ use rashomon_search::campaign::plan::Shard;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-type Fallible<T> = Result<T, Box<dyn std::error::Error>>;
-
 /// The stored results of one or more shards of a command.
 pub(crate) trait Mergeable: Sized {
     /// Reads the results of this kind in `directory`.
-    fn read(directory: &Path) -> Fallible<Vec<Self>>;
+    fn read(directory: &Path) -> anyhow::Result<Vec<Self>>;
 
     /// Returns the key by which results are sorted before they are merged.
     fn position(&self) -> Shard;
@@ -35,7 +34,7 @@ pub(crate) trait Mergeable: Sized {
 }
 
 /// Merges all results of one kind in `directories`. Returns `None` if there are none.
-pub(crate) fn merge<M: Mergeable>(directories: &[PathBuf]) -> Fallible<Option<M>> {
+pub(crate) fn merge<M: Mergeable>(directories: &[PathBuf]) -> anyhow::Result<Option<M>> {
     let mut parts = Vec::new();
     for directory in directories {
         parts.extend(M::read(directory)?);
@@ -44,7 +43,7 @@ pub(crate) fn merge<M: Mergeable>(directories: &[PathBuf]) -> Fallible<Option<M>
     let mut parts = parts.into_iter();
     let Some(mut merged) = parts.next() else { return Ok(None) };
     parts.try_for_each(|part| merged.add(part)).map_err(|[one, other]| {
-        format!("cannot merge shards that come from different commands:\n  {one}\n  {other}")
+        anyhow!("cannot merge shards that come from different commands:\n  {one}\n  {other}")
     })?;
     Ok(Some(merged))
 }
@@ -82,14 +81,14 @@ pub(crate) struct ShardResult<W, S = <W as Work>::Summary> {
 pub(crate) fn write_result<W: Work>(
     directory: &Path,
     (work, shard, summary): (W, Shard, &W::Summary),
-) -> Fallible<()> {
+) -> anyhow::Result<()> {
     let path = directory.join(format!("{}-{}-of-{}.json", W::PREFIX, shard.index, shard.count));
     let result = ShardResult { work, shard, summary, added: Vec::new() };
     let text = serde_json::to_vec(&Versioned::new(result))?;
     create_output_directory(directory)
         .and_then(|()| OutputKind::Shard.check(&path))
         .and_then(|()| text_file::replace(&path, &text))
-        .map_err(|error| format!("cannot write {}: {error}", path.display()).into())
+        .map_err(|error| anyhow!("cannot write {}: {error}", path.display()))
 }
 
 impl<W: Work> ShardResult<W> {
@@ -105,9 +104,9 @@ impl<W: Work> ShardResult<W> {
 }
 
 impl<W: Work> Mergeable for ShardResult<W> {
-    fn read(directory: &Path) -> Fallible<Vec<Self>> {
+    fn read(directory: &Path) -> anyhow::Result<Vec<Self>> {
         let entries = fs::read_dir(directory)
-            .map_err(|error| format!("cannot read {}: {error}", directory.display()))?;
+            .map_err(|error| anyhow!("cannot read {}: {error}", directory.display()))?;
         let is_result = |path: &PathBuf| {
             let name = path.file_name().unwrap_or_default().to_string_lossy();
             let rest = name.strip_prefix(W::PREFIX).and_then(|rest| rest.strip_prefix('-'));
@@ -118,10 +117,10 @@ impl<W: Work> Mergeable for ShardResult<W> {
         paths.sort();
         let read = |path: &PathBuf| {
             let failed = |error: &dyn fmt::Display| {
-                format!("{} is not a valid shard result: {error}", path.display())
+                anyhow!("{} is not a valid shard result: {error}", path.display())
             };
             let text = fs::read(path).map_err(|error| failed(&error))?;
-            Ok(migrate::from_json(&text, W::UPGRADE).map_err(|error| failed(&error))?)
+            migrate::from_json(&text, W::UPGRADE).map_err(|error| failed(&error))
         };
         paths.iter().map(read).collect()
     }

@@ -5,6 +5,7 @@ use std::str::FromStr;
 use std::sync::{Arc, OnceLock};
 use std::{env, fmt, io};
 
+use anyhow::{anyhow, bail};
 use rashomon_harness::internal::planning::request;
 use rashomon_harness::internal::text::text_file::is_toml;
 use rashomon_harness::system::{Profile, System, Unsuitable};
@@ -60,22 +61,22 @@ impl SelectedStore {
     pub(crate) fn nodes_and_profile(
         &self,
         requested: Option<u16>,
-    ) -> Result<(u16, Profile), String> {
-        request::profile(&*self.0, requested).map_err(|error| error.0)
+    ) -> Result<(u16, Profile), Unsuitable> {
+        request::profile(&*self.0, requested)
     }
 
     /// Returns the store with `command` as its client. Only a store defined by a TOML file supports
     /// this.
-    pub(crate) fn with_client(&self, command: &str) -> Result<Self, Box<dyn std::error::Error>> {
+    pub(crate) fn with_client(&self, command: &str) -> anyhow::Result<Self> {
         let name = self.0.name();
         let (file, _) = name.split_once(':').unwrap_or((&name, ""));
         if !is_toml(file) {
             let hint = "pass a TOML store file to --store, such as store.toml";
-            return Err(format!("--client: {name} has a built-in client; {hint}").into());
+            bail!("--client: {name} has a built-in client; {hint}");
         }
         if command.contains(['"', '\'', '\\']) {
             let hint = "put the command into a script, or into the store file as `client`";
-            return Err(format!("--client cannot have quotes or backslashes; {hint}").into());
+            bail!("--client cannot have quotes or backslashes; {hint}");
         }
         Ok(self.with_setting(&format!("client='{command}'"))?)
     }
@@ -86,9 +87,9 @@ impl SelectedStore {
     }
 
     /// Returns the store with nodes that may change the user's files.
-    pub(crate) fn without_confinement(&self) -> Result<Self, Box<dyn std::error::Error>> {
+    pub(crate) fn without_confinement(&self) -> anyhow::Result<Self> {
         if !self.is_file() {
-            return Err(NO_CONFINE_NEEDS_FILE.into());
+            bail!(NO_CONFINE_NEEDS_FILE);
         }
         Ok(self.with_setting("confine=false")?)
     }
@@ -101,16 +102,16 @@ impl SelectedStore {
     }
 
     /// Checks that `bug`, if given, can be planted in this store.
-    pub(crate) fn check_bug(&self, bug: Option<&str>) -> Result<(), String> {
+    pub(crate) fn check_bug(&self, bug: Option<&str>) -> anyhow::Result<()> {
         let Err(Unsuitable(error)) = request::check_bug(&*self.0, bug) else { return Ok(()) };
         let has_bug = |name: &&str| {
             registry::find(name).is_ok_and(|store| request::check_bug(&*store, bug).is_ok())
         };
         let others = Vec::from_iter(Store::ALL.iter().map(|store| store.name()).filter(has_bug));
         if others.is_empty() {
-            return Err(error);
+            bail!(error);
         }
-        Err(format!("{error}\nTo plant this bug, use --store {}.", others.join(" or ")))
+        Err(anyhow!("{error}\nTo plant this bug, use --store {}.", others.join(" or ")))
     }
 }
 
@@ -147,7 +148,11 @@ mod tests {
     use super::*;
 
     fn nodes_and_profile(store: &str, nodes: Option<u16>) -> Result<(u16, Profile), String> {
-        store.parse::<SelectedStore>().expect(store).nodes_and_profile(nodes)
+        store
+            .parse::<SelectedStore>()
+            .expect(store)
+            .nodes_and_profile(nodes)
+            .map_err(|error| error.0)
     }
 
     #[test]

@@ -12,6 +12,7 @@ use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime};
 
+use anyhow::anyhow;
 use clap::{Arg, Args};
 use rashomon_campaign::internal::options::parse_seeds;
 use rashomon_campaign::internal::output::OutputKind;
@@ -144,9 +145,7 @@ pub(super) fn replay_stored_run(scenario: &Path, json: bool, again: RepeatedRun)
     }
 }
 
-fn requested_simulation(
-    arguments: &SimArguments,
-) -> Result<SimulationRequest, Box<dyn std::error::Error>> {
+fn requested_simulation(arguments: &SimArguments) -> anyhow::Result<SimulationRequest> {
     if let Some(path) = &arguments.scenario {
         let (command, file) = (scenario_command(path), read_scenario(path)?);
         let again = arguments.again.as_ref();
@@ -161,10 +160,10 @@ fn requested_simulation(
             Ok(SimulationRequest::One(scenario, settings.command(seed), Stored::default()))
         }
         None if arguments.trace => {
-            Err("--trace applies to a single run: add --seed or --scenario".into())
+            Err(anyhow!("--trace applies to a single run: add --seed or --scenario"))
         }
         None if arguments.trace_nodes.is_some() => {
-            Err("--trace-nodes applies to a single run: add --seed or --scenario".into())
+            Err(anyhow!("--trace-nodes applies to a single run: add --seed or --scenario"))
         }
         None => Ok(SimulationRequest::Many(Box::new(settings))),
     }
@@ -175,7 +174,7 @@ fn scenario_command(file: &Path) -> String {
 }
 
 /// Reads a scenario file for a built-in store, and warns about ignored keys.
-fn read_scenario(path: &Path) -> Result<ScenarioFile, Box<dyn std::error::Error>> {
+fn read_scenario(path: &Path) -> anyhow::Result<ScenarioFile> {
     let file = ScenarioFile::read(path)?;
     let profile = Stores.profile(&file.scenario.store, file.scenario.nodes)?;
     profile.check_workload(file.scenario.workload)?;
@@ -192,14 +191,12 @@ fn read_scenario(path: &Path) -> Result<ScenarioFile, Box<dyn std::error::Error>
     Ok(file)
 }
 
-type CommandResult = Result<Exit, Box<dyn std::error::Error>>;
-
 fn run_single_scenario(
     scenario: Scenario,
     command: String,
     stored: &Stored,
     arguments: &SimArguments,
-) -> CommandResult {
+) -> anyhow::Result<Exit> {
     let started = Instant::now();
     let node_traces = arguments.trace_nodes.is_some();
     let record = RecordOptions { story: arguments.trace, node_traces, ..RecordOptions::NOTHING };
@@ -332,7 +329,7 @@ pub(super) fn save_run(run: &mut CheckedRun, out: Option<&Path>, is_new: bool) -
     if let Err(error) = run.add_messages(&Stores) {
         return fail(Exit::Bug, &error);
     }
-    let saved = run.write(out).map_err(Box::<dyn std::error::Error>::from).and_then(|directory| {
+    let saved = run.write(out).map_err(anyhow::Error::from).and_then(|directory| {
         print_stderr!("run in {}", directory.path().display());
         if is_new {
             run.judged.results.reproduce =

@@ -4,7 +4,6 @@ use std::num::NonZeroU16;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-use rashomon_campaign::internal::runner::Failure;
 use rashomon_campaign::internal::runner::campaign::CampaignSettings;
 use rashomon_search::campaign::log::Loaded;
 use rashomon_search::campaign::plan::{Plan, Shard};
@@ -36,7 +35,7 @@ pub(super) fn run(settings: &Settings, arguments: &SimArguments) -> Exit {
 fn campaign_settings(
     settings: &Settings,
     arguments: &SimArguments,
-) -> Result<CampaignSettings, Failure> {
+) -> anyhow::Result<CampaignSettings> {
     let job = arguments.settings.job(settings)?;
     let seeds = arguments.settings.options.plan.seed_range().unwrap_or(1..=100);
     let threads = arguments.jobs.and_then(NonZeroU16::new);
@@ -53,7 +52,7 @@ fn campaign_settings(
 }
 
 /// Returns the directory for the log: `out` itself for a shard or a resumed range, and else a new one in it.
-fn directory_in(out: &Path, plan: &Plan, is_shard: bool) -> Result<PathBuf, Failure> {
+fn directory_in(out: &Path, plan: &Plan, is_shard: bool) -> anyhow::Result<PathBuf> {
     let own = (is_shard || Loaded::is_in(out)).then_some(out);
     let name = format!("{DIRECTORY_NAME}-{}-to-{}", plan.first, plan.last);
     prepare_output_directory(own, out, &name)
@@ -70,7 +69,7 @@ fn search(
     campaign: &CampaignSettings,
     baseline: Option<&Summary>,
     arguments: &SimArguments,
-) -> Result<Exit, Failure> {
+) -> anyhow::Result<Exit> {
     let options = &arguments.summary_options;
     let out = arguments.out.as_deref();
     let is_shard = arguments.shard.is_some();

@@ -1,7 +1,6 @@
 //! The options from which `sim` and `shrink` generate each seed's scenario.
 
 use clap::Args;
-use rashomon_campaign::internal::runner::Failure;
 use rashomon_campaign::internal::runner::jobs::{ALL_FAULTS, Job, JobKind, SCHEDULE};
 use rashomon_search::campaign::plan::Part;
 use rashomon_search::triage::record::Cell;
@@ -20,7 +19,7 @@ pub(super) struct SettingsArguments {
 
 impl SettingsArguments {
     /// Validates the options and converts them to simulator settings.
-    pub(super) fn settings(&self) -> Result<Settings, Failure> {
+    pub(super) fn settings(&self) -> anyhow::Result<Settings> {
         let SettingsArguments { options } = self;
         let store = options.stores()?.remove(0);
         // This default applies even with a schedule.
@@ -30,7 +29,7 @@ impl SettingsArguments {
     }
 
     /// Returns the job that simulates each seed with `settings`, which come from these options.
-    pub(super) fn job(&self, settings: &Settings) -> Result<Job, Failure> {
+    pub(super) fn job(&self, settings: &Settings) -> anyhow::Result<Job> {
         let options = &self.options;
         let workload = options.plan.workload.first().map_or(ANY, String::as_str);
         let faults = match &settings.schedule {

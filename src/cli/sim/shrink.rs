@@ -1,5 +1,6 @@
 //! `rashomon shrink`: minimises a simulated scenario while preserving its violation.
 
+use anyhow::anyhow;
 use rashomon_search::triage::record::Ending;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
@@ -9,7 +10,6 @@ use std::time::Duration;
 
 use clap::Args;
 use rashomon_campaign::internal::output::{OutputKind, SHRUNK_SCENARIO_HEADER};
-use rashomon_campaign::internal::runner::Failure;
 use rashomon_campaign::internal::runner::campaign::CampaignSettings;
 use rashomon_checker::internal::common::text::quote;
 use rashomon_harness::internal::text::text_file;
@@ -76,15 +76,13 @@ impl ShrinkArguments {
     }
 }
 
-type Fallible<T> = Result<T, Failure>;
-
 pub(in crate::cli) fn run(arguments: &ShrinkArguments) -> Exit {
     if let Some(run) = &arguments.run {
         let budget = arguments.time_budget.unwrap_or(Duration::from_secs(300));
         return hunt::shrink::run(run, budget, arguments.json);
     }
     if let Some(refusal) = arguments.out.as_deref().and_then(|out| arguments.overwrite_error(out)) {
-        return fail(Exit::Usage, &*Failure::from(refusal));
+        return fail(Exit::Usage, &*anyhow!(refusal));
     }
     let scenario = match scenario_to_shrink(arguments) {
         Ok(ControlFlow::Continue(scenario)) => scenario,
@@ -115,7 +113,7 @@ fn report_nothing_to_shrink() -> Exit {
 }
 
 /// Returns the scenario to shrink, or the exit code if the search finds no violating seed.
-fn scenario_to_shrink(arguments: &ShrinkArguments) -> Fallible<ControlFlow<Exit, Scenario>> {
+fn scenario_to_shrink(arguments: &ShrinkArguments) -> anyhow::Result<ControlFlow<Exit, Scenario>> {
     if let Some(file) = &arguments.scenario {
         return Ok(ControlFlow::Continue(read_scenario(file)?.scenario));
     }
@@ -167,14 +165,14 @@ fn save_and_print(
     file: &Path,
     json: bool,
     signal: Option<&str>,
-) -> Fallible<Exit> {
+) -> anyhow::Result<Exit> {
     let text = format!(
         "{SHRUNK_SCENARIO_HEADER}# {}\n{}",
         shrunk.run.judged.results.why.replace('\n', " "),
         ScenarioFile::text(&shrunk.run.scenario)
     );
     let written = text_file::replace(file, text);
-    written.map_err(|error| format!("cannot write {}: {error}", file.display()))?;
+    written.map_err(|error| anyhow!("cannot write {}: {error}", file.display()))?;
     let replay = format!("rashomon sim --scenario {}", quote(file.display()));
     shrunk.run.judged.results.reproduce.clone_from(&replay);
     let (from, to) = (shrunk.from, Size::of(&shrunk.run.scenario));
