@@ -56,20 +56,27 @@ pub(crate) fn shortest_path<Links: Iterator<Item = Link>>(
     Some(path)
 }
 
+/// Returns the strongly connected component of each node.
+pub(crate) fn components<N, E>(graph: &DiGraph<N, E>) -> Vec<u32> {
+    let mut components = vec![0; graph.node_count()];
+    // Kosaraju's algorithm does not recurse, and a path can be as long as the history.
+    for (number, nodes) in (0..).zip(kosaraju_scc(graph)) {
+        for node in nodes {
+            components[node.index()] = number;
+        }
+    }
+    components
+}
+
 /// A graph with the strongly connected component of each node.
 pub(crate) struct Cycles<'a, N, E> {
     graph: &'a DiGraph<N, E>,
-    components: Vec<usize>,
+    components: Vec<u32>,
 }
 
 impl<'a, N, E> Cycles<'a, N, E> {
     pub(crate) fn new(graph: &'a DiGraph<N, E>) -> Self {
-        let mut components = vec![0; graph.node_count()];
-        // Kosaraju's algorithm does not recurse, and a path can be as long as the history.
-        for (number, nodes) in kosaraju_scc(graph).into_iter().enumerate() {
-            nodes.into_iter().for_each(|node| components[node.index()] = number);
-        }
-        Cycles { graph, components }
+        Cycles { graph, components: components(graph) }
     }
 
     /// Returns whether `edge` lies on a cycle.

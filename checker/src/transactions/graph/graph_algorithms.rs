@@ -3,6 +3,8 @@
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
 
+use petgraph::graph::DiGraph;
+
 use super::jagged_array::JaggedArray;
 use crate::common::paths::{self, Link};
 
@@ -185,51 +187,12 @@ pub(crate) fn shortest_path(
         .unwrap_or_default()
 }
 
-/// Returns the strongly connected component of each node (Tarjan 1972, without recursion).
+/// Returns the strongly connected component of each node.
 pub(crate) fn strongly_connected_components(edges: &[(u32, u32)], nodes: u32) -> Vec<u32> {
-    let out: JaggedArray<u32> = JaggedArray::new(nodes as usize, edges.iter().copied());
-    const UNVISITED: u32 = u32::MAX;
-    let mut index = vec![UNVISITED; nodes as usize];
-    let mut low = vec![0u32; nodes as usize];
-    let mut component = vec![UNVISITED; nodes as usize];
-    let (mut stack, mut path): (Vec<u32>, Vec<(u32, usize)>) = (Vec::new(), Vec::new());
-    let mut visited = 0;
-    let mut found = 0;
-    for root in 0..nodes {
-        if index[root as usize] != UNVISITED {
-            continue;
-        }
-        path.push((root, 0));
-        while let Some((node, position)) = path.last_mut() {
-            let node = *node;
-            if *position == 0 {
-                (index[node as usize], low[node as usize]) = (visited, visited);
-                visited += 1;
-                stack.push(node);
-            }
-            if let Some(next) = out.row(node).get(*position).copied() {
-                *position += 1;
-                if index[next as usize] == UNVISITED {
-                    path.push((next, 0));
-                } else if component[next as usize] == UNVISITED {
-                    low[node as usize] = low[node as usize].min(index[next as usize]);
-                }
-                continue;
-            }
-            if low[node as usize] == index[node as usize] {
-                while let Some(member) = stack.pop() {
-                    component[member as usize] = found;
-                    if member == node {
-                        break;
-                    }
-                }
-                found += 1;
-            }
-            path.pop();
-            if let Some((parent, _)) = path.last() {
-                low[*parent as usize] = low[*parent as usize].min(low[node as usize]);
-            }
-        }
+    let mut graph: DiGraph<(), ()> = DiGraph::with_capacity(nodes as usize, edges.len());
+    for _ in 0..nodes {
+        graph.add_node(());
     }
-    component
+    graph.extend_with_edges(edges);
+    paths::components(&graph)
 }
