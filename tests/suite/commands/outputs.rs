@@ -35,7 +35,7 @@ const WRITERS: [(&str, &str, i32, i32); 20] = [
     ("sim SIM --seed 1 --trace-nodes a.jsonl", "a.jsonl", 0, 4),
     ("sim SIM --seed 1 --trace-nodes o", "o/n1.jsonl", 0, 4),
     ("sim SIM --seed 1 --out o", "o/latest", 0, 0),
-    ("sim SIM --seeds 1..1 --shard 1/1 --out o", "o/seeds-1-of-1.json", 0, 4),
+    ("sim SIM --seeds 1..1 --shard 1/1 --out o", "o/runs.jsonl", 0, 4),
     ("shrink --scenario bug.toml --tries 1 --out a.toml", "a.toml", 1, 2),
     ("shrink --scenario bug.toml --tries 1", "SHRUNK", 1, 1),
     ("campaign --sim SIM --seeds 1..1 --out o", "o/runs.jsonl", 0, 4),

@@ -159,3 +159,35 @@ fn the_notes_of_a_run_reach_the_summary() {
     assert!(summary.contains("1 run, seed 1: durability was not checked"), "{summary}");
     assert!(!summary.contains("compare-and-set"), "{summary}");
 }
+
+const STALE_READS: &str =
+    "--bug stale-read --workload register --nemesis partition --time-limit 4s --rate 30";
+
+#[test]
+fn sim_and_campaign_give_a_violation_the_same_title() {
+    let dir = TestDir::new();
+    let title = |command: &str| {
+        let run = rashomon(&dir, &format!("{command} {STALE_READS} --seeds 1..3 --markdown"));
+        assert_eq!(run.code(), Some(1), "{}", run.full_output());
+        let title = run.stdout.lines().find(|line| line.contains("stale read (linearizable)"));
+        title.expect(&run.stdout).to_owned()
+    };
+    assert_eq!(title("sim --keep-going"), title("campaign --sim --minimise-time 0s"));
+}
+
+#[test]
+fn sim_has_known_issues_and_junit_and_resumes() {
+    let dir = TestDir::new();
+    dir.write("known.toml", "[[issue]]\nname = 'all'\nsymptom = 'any'\nstore = 'raft'");
+    let sim = format!("sim {STALE_READS} --known known.toml --junit junit.xml");
+    let first = rashomon(&dir, &format!("{sim} --seeds 1..3 --out runs"));
+    assert_eq!(first.code(), Some(0), "{}", first.full_output());
+    assert!(first.stdout.contains("apart from 1 known issue"), "{}", first.full_output());
+    assert_eq!(read(&dir, "junit.xml").matches("<testcase ").count(), 3);
+
+    let log = read(&dir, "runs/latest/runs.jsonl");
+    let resumed = rashomon(&dir, &format!("{sim} --seeds 1..4 --out runs/latest"));
+    assert_eq!(resumed.code(), Some(0), "{}", resumed.full_output());
+    let longer = read(&dir, "runs/latest/runs.jsonl");
+    assert_eq!(longer.strip_prefix(&log).map(|added| added.lines().count()), Some(1), "{longer}");
+}
