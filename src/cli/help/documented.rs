@@ -8,6 +8,7 @@ use clap::error::{ContextKind, ErrorKind};
 use clap::{Arg, Command, CommandFactory, value_parser};
 use rashomon_harness::internal::planning::request::Nemesis;
 use rashomon_systems::internal::registry;
+use walkdir::{DirEntry, WalkDir};
 
 use crate::cli::{Arguments, parse_arguments};
 
@@ -20,17 +21,14 @@ struct DocumentedCommand {
     is_inline: bool,
 }
 
-fn collect_markdown_files(directory: &Path, found: &mut Vec<PathBuf>) {
-    for entry in fs::read_dir(directory).expect("the directory is readable") {
-        let path = entry.expect("the entry is readable").path();
-        let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-        let is_excluded = name.starts_with('.') || ["target", "runs", "data"].contains(&&*name);
-        if path.is_dir() && !is_excluded {
-            collect_markdown_files(&path, found);
-        } else if name.ends_with(".md") {
-            found.push(path);
-        }
-    }
+fn markdown_files(directory: &Path) -> Vec<PathBuf> {
+    let is_included = |entry: &DirEntry| {
+        let name = entry.file_name().to_string_lossy();
+        !name.starts_with('.') && !["target", "runs", "data"].contains(&&*name)
+    };
+    let entries = WalkDir::new(directory).min_depth(1).into_iter().filter_entry(is_included);
+    let paths = entries.map(|entry| entry.expect("the entry is readable").into_path());
+    paths.filter(|path| path.extension().is_some_and(|extension| extension == "md")).collect()
 }
 
 /// Returns the words of each `rashomon` command in a line of shell, without redirections.
@@ -146,8 +144,7 @@ fn check_command_parses(documented: &DocumentedCommand) -> Result<(), clap::Erro
 
 #[test]
 fn every_documented_command_line_parses() {
-    let mut pages = Vec::new();
-    collect_markdown_files(Path::new(env!("CARGO_MANIFEST_DIR")), &mut pages);
+    let pages = markdown_files(Path::new(env!("CARGO_MANIFEST_DIR")));
     let (mut checked, mut rejected) = (0, String::new());
     for page in pages {
         for command in commands_in_page(&fs::read_to_string(&page).expect("the page is text")) {

@@ -1,6 +1,5 @@
 //! `rashomon runs`, which lists saved runs, and `rashomon prune`, which deletes old ones.
 
-use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -12,6 +11,7 @@ use rashomon_harness::internal::text::figures::many;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_nemesis::internal::language::duration::parse_duration;
 use rashomon_report::internal::summary::home::{Entry, State, table};
+use walkdir::WalkDir;
 
 use crate::cli::{print, print_error, print_json};
 use crate::exit::Exit;
@@ -142,11 +142,11 @@ pub(crate) fn prune(arguments: &PruneArguments) -> Exit {
 /// Returns the total size of the files under `directory`, in bytes.
 fn directory_size(directory: &Path) -> io::Result<u64> {
     let mut bytes = 0;
-    for entry in fs::read_dir(directory)? {
+    for entry in WalkDir::new(directory) {
         let entry = entry?;
-        let is_directory = entry.file_type()?.is_dir();
-        bytes +=
-            if is_directory { directory_size(&entry.path())? } else { entry.metadata()?.len() };
+        if !entry.file_type().is_dir() {
+            bytes += entry.metadata()?.len();
+        }
     }
     Ok(bytes)
 }
