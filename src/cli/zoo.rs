@@ -1,11 +1,11 @@
 //! `rashomon zoo`: searches for every planted bug in the simulator, and checks that harmless
 //! changes (controls) cause no false positives.
 
-use rashomon_campaign::internal::runner::{Environment, Unobserved};
 use std::num::NonZeroU16;
 use std::time::Duration;
 
 use clap::Args;
+use rashomon_campaign::internal::runner::{Environment, Unobserved};
 use rashomon_nemesis::internal::language::duration::parse_duration;
 use rashomon_stores::internal::catalogue::Store;
 use rashomon_stores::internal::mutant::Mutant;

@@ -12,11 +12,11 @@ pub(crate) mod table;
 #[cfg(test)]
 mod tests;
 
-use rashomon_campaign::internal::runner::Environment;
 use std::num::NonZeroU16;
 use std::time::{Duration, Instant};
 
 use rashomon_builtin::profile;
+use rashomon_campaign::internal::runner::Environment;
 use rashomon_checker::VerdictKind;
 use rashomon_checker::internal::verdict::guarantees::{Row, Status};
 use rashomon_harness::internal::results::cause::Cause;

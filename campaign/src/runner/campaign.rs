@@ -95,7 +95,7 @@ impl CampaignSettings {
     }
 
     /// Returns the settings for a search of the simulated `job`. It ends at the first violation or error,
-    /// minimises nothing, and may have more seeds than fit in memory.
+    /// and minimises nothing. Its memory does not grow with the seeds, unless it reads its log.
     pub fn for_search(
         job: Job,
         seeds: RangeInclusive<u64>,
@@ -198,9 +198,13 @@ impl<'a> Campaign<'a> {
 
         let is_interrupted = executor.is_stopped();
         let mut summary = stored.triage(Summary::of(plan, shard, &stored.records()), shard);
-        // Unlike a time budget, an interruption does not say that the runs so far are enough.
-        if is_interrupted && summary.left_out() > 0 {
-            summary.verdict = summary.verdict.max(Ending::Unknown);
+        if summary.left_out() > 0 {
+            // Only a time budget says that the runs so far are enough.
+            if is_interrupted || deadline.is_none() {
+                summary.verdict = summary.verdict.max(Ending::Unknown);
+            }
+            summary.stopped_at_violation =
+                limits.until_violation && summary.verdict == Ending::Violation;
         }
         let is_complete = !is_interrupted && written.is_ok();
         let saved = written.map_err(anyhow::Error::from).and_then(|()| {
@@ -278,7 +282,7 @@ mod tests {
                 limits.listed_runs_max = kept;
             })
         });
-        assert_eq!([&all, &few].map(|result| result.stored.runs().len()), [30, 5]);
+        assert_eq!([&all, &few].map(|result| result.stored.runs().len()), [30, 8]);
         // `doubts` groups only the runs that were kept.
         let facts = |Summary { verdict, counts, cells, tally, .. }| (verdict, counts, cells, tally);
         assert_eq!(facts(few.summary), facts(all.summary));

@@ -123,8 +123,8 @@ impl<'a> CampaignExecutor<'a> {
             .collect();
         done.values().for_each(|record| observer.run_skipped(record));
         // A hunt decides for itself when it has found enough.
-        let is_violation = |line: &Line| line.record.ending == Ending::Violation && !is_hunt(plan);
-        self.has_violation.store(earlier.iter().any(is_violation), Ordering::Relaxed);
+        let is_violation = |record: &Record| record.ending == Ending::Violation && !is_hunt(plan);
+        self.has_violation.store(done.values().copied().any(is_violation), Ordering::Relaxed);
         let slots = plan.slots(shard).filter(|slot| !done.contains_key(&key(slot)));
         let omitted = Omitted::default();
         let output = Mutex::new(Output { log, lines: Vec::new(), omitted, written: Ok(()) });
@@ -141,7 +141,7 @@ impl<'a> CampaignExecutor<'a> {
             }
             self.known.waive(&mut line, &directories);
             observer.run_finished(&line.record);
-            self.has_violation.fetch_or(is_violation(&line), Ordering::Relaxed);
+            self.has_violation.fetch_or(is_violation(&line.record), Ordering::Relaxed);
             self.errors.fetch_add(u32::from(!line.record.ending.is_verdict()), Ordering::Relaxed);
             lines.extend(omitted.sift(line, self.limits.listed_runs_max));
         };

@@ -117,7 +117,7 @@ impl RunningPage<'_> {
     }
 
     fn write(&self) -> anyhow::Result<()> {
-        let loaded = Loaded { plan: self.plan.clone(), records: Vec::new(), complete: Vec::new() };
+        let loaded = Loaded::empty(self.plan.clone());
         let (stored, mut summary) =
             Stored::read(loaded, &[self.directory.to_owned()], self.known.clone())?;
         // The remaining runs are neither missing nor left out.

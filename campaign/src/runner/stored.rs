@@ -110,7 +110,7 @@ impl Stored {
     }
 
     /// Returns one line for each finished run of `shard`, in the order of the plan.
-    pub(super) fn lines_of(&self, shard: Shard) -> Vec<&Line> {
+    pub fn lines_of(&self, shard: Shard) -> Vec<&Line> {
         lines_of_shard(&self.plan, shard, &self.lines)
     }
 

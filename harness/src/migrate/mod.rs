@@ -19,7 +19,7 @@
 //!
 //! No conversion can supply what a release did not record. These stay optional, and their readers
 //! do without them: the evidence, measures and basis of a campaign's run, a campaign's known issues,
-//! a hunt's reasons for omitted faults, the survey of a shard, the operations in the plan of a
+//! a hunt's reasons for omitted faults, the kinds in a shard of seeds, the operations in the plan of a
 //! simulated run, the root of a run's inputs, and a journal's origin.
 
 pub mod campaign;

@@ -225,9 +225,16 @@ pub struct Loaded {
     pub records: Vec<Record>,
     /// The shards that have finished.
     pub complete: Vec<Shard>,
+    /// The shards that have left out runs because they found a violation.
+    pub stopped_at_violation: Vec<Shard>,
 }
 
 impl Loaded {
+    /// Returns a campaign that has no runs yet.
+    pub fn empty(plan: Plan) -> Self {
+        Loaded { plan, records: Vec::new(), complete: Vec::new(), stopped_at_violation: Vec::new() }
+    }
+
     /// Returns whether `directory` holds a campaign.
     pub fn is_in(directory: &Path) -> bool {
         directory.join(PLAN_FILE).exists()
@@ -246,16 +253,19 @@ impl Loaded {
     /// # Errors
     /// Fails if the directory contains no campaign or its files are invalid.
     pub fn read(directory: &Path) -> Result<Self, LogError> {
-        let plan = Self::plan_in(directory)?;
-        let (records, mut complete) = (current_lines(directory)?, Vec::new());
+        let mut loaded = Loaded::empty(Self::plan_in(directory)?);
+        loaded.records = current_lines(directory)?;
         for name in file_names(directory)? {
-            if let Some(shard) = shard_from_file_name(&name, "summary", ".json")
-                && summary_covers_plan(&directory.join(name), &plan, shard)
-            {
-                complete.push(shard);
+            let Some(shard) = shard_from_file_name(&name, "summary", ".json") else { continue };
+            match Extent::read(&directory.join(name), &loaded.plan, shard) {
+                Some(extent) if extent.stopped_at_violation => {
+                    loaded.stopped_at_violation.push(shard);
+                }
+                Some(_) => loaded.complete.push(shard),
+                None => {}
             }
         }
-        Ok(Loaded { plan, records, complete })
+        Ok(loaded)
     }
 
     /// Reads the records of `cell` that have the extra field `field`.
@@ -308,6 +318,7 @@ impl Loaded {
         }
         self.records.extend(other.records);
         self.complete.extend(other.complete);
+        self.stopped_at_violation.extend(other.stopped_at_violation);
         Ok(())
     }
 }
@@ -323,18 +334,24 @@ fn file_names(directory: &Path) -> Result<Vec<String>, LogError> {
     Ok(file_names)
 }
 
-/// Returns whether the summary file covers `plan`. A summary written before the campaign was
-/// extended does not cover the added runs.
-fn summary_covers_plan(summary: &Path, plan: &Plan, shard: Shard) -> bool {
-    #[derive(Deserialize)]
-    struct SeedsAndRunCount {
-        seeds: [u64; 2],
-        planned: u64,
+/// What the saved summary of a shard says about its runs.
+#[derive(Deserialize)]
+struct Extent {
+    seeds: [u64; 2],
+    planned: u64,
+    #[serde(default)]
+    stopped_at_violation: bool,
+}
+
+impl Extent {
+    /// Reads the file `summary`, if it covers `plan`. A summary written before the campaign was
+    /// extended does not cover the added runs.
+    fn read(summary: &Path, plan: &Plan, shard: Shard) -> Option<Self> {
+        let extent: Extent = serde_json::from_slice(&fs::read(summary).ok()?).ok()?;
+        let is_whole =
+            extent.seeds == [plan.first, plan.last] && extent.planned == plan.runs_in(shard);
+        is_whole.then_some(extent)
     }
-    let text = fs::read(summary).unwrap_or_default();
-    serde_json::from_slice::<SeedsAndRunCount>(&text).is_ok_and(|extent| {
-        extent.seeds == [plan.first, plan.last] && extent.planned == plan.runs_in(shard)
-    })
 }
 
 /// Parses the shard from a file name such as `runs-3-of-64.jsonl`.

@@ -11,25 +11,28 @@ use crate::triage::record::{Cell, Ending};
 /// The totals of the runs that were not kept.
 #[derive(Clone, Debug, Default)]
 pub struct Omitted {
-    /// The number of valid runs that were kept.
-    kept: usize,
+    kept_valid: usize,
+    kept_untested: usize,
     counts: BTreeMap<Cell, Counts>,
     tally: Tally,
 }
 
 impl Omitted {
     /// Returns `line` if it must be kept, and otherwise adds it to the totals. The first `kept_max` valid
-    /// runs are kept, because violations are compared with them.
+    /// runs are kept, because violations are compared with them, and as many untested ones.
     pub fn sift(&mut self, line: Line, kept_max: usize) -> Option<Line> {
         let record = &line.record;
-        let is_valid = record.ending == Ending::Valid;
-        if self.kept < kept_max {
-            self.kept += usize::from(is_valid);
+        // A valid run may have waived violations, which the summary lists.
+        if line.evidence.as_ref().is_some_and(Evidence::has_violations) {
             return Some(line);
         }
-        // A valid run may have waived violations, which the summary lists.
-        let has_violation = line.evidence.as_ref().is_some_and(Evidence::has_violations);
-        if has_violation || !(is_valid || record.untested) {
+        let kept = match record.ending {
+            Ending::Valid => &mut self.kept_valid,
+            _ if record.untested => &mut self.kept_untested,
+            _ => return Some(line),
+        };
+        if *kept < kept_max {
+            *kept += 1;
             return Some(line);
         }
         self.counts.entry(record.cell.clone()).or_default().count(record.ending);

@@ -146,6 +146,9 @@ pub struct Summary {
     /// Shards that have not finished.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missing: Vec<Shard>,
+    /// Whether runs were left out because a violation had been found.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub stopped_at_violation: bool,
     /// Kinds of violation that an earlier campaign found but this one did not.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub past: Vec<Past>,
@@ -176,8 +179,13 @@ impl Summary {
     pub fn merged(loaded: &Loaded) -> Self {
         let plan = &loaded.plan;
         let runs = records_by_slot(plan, &loaded.records);
+        // Once its violation is waived, a shard that stopped at it has the rest of its runs to do.
+        let has_violation = runs.values().any(|record| record.ending == Ending::Violation);
         let is_complete = |shard: Shard| {
-            loaded.complete.iter().any(|it| [shard, Shard::WHOLE].contains(it))
+            let is_in =
+                |shards: &[Shard]| shards.contains(&shard) || shards.contains(&Shard::WHOLE);
+            is_in(&loaded.complete)
+                || has_violation && is_in(&loaded.stopped_at_violation)
                 || plan.slots(shard).all(|slot| runs.contains_key(&slot))
         };
         let mut summary = Self::from_records(plan, Shard::WHOLE, &runs);
@@ -223,6 +231,7 @@ impl Summary {
             doubts: group_inconclusive_runs(runs),
             cells,
             missing: Vec::new(),
+            stopped_at_violation: false,
             past: Vec::new(),
             identified: Vec::new(),
             leftovers: Leftovers::default(),
@@ -431,7 +440,7 @@ mod tests {
         let records: Vec<Record> =
             shards.rev().flat_map(|shard| plan.slots(shard).map(record)).collect();
         let whole: Vec<Record> = plan.slots(Shard::WHOLE).map(record).collect();
-        let merged = Summary::merged(&Loaded { plan: plan.clone(), records, complete });
+        let merged = Summary::merged(&Loaded { records, complete, ..Loaded::empty(plan.clone()) });
         let json = |summary: &Summary| serde_json::to_value(summary).unwrap();
         assert_eq!(json(&merged), json(&Summary::of(&plan, Shard::WHOLE, &whole)));
 
@@ -439,8 +448,11 @@ mod tests {
         let left = (1..=count).filter(|index| *index != 3).map(|index| Shard { index, count });
         let valid = |slot: Slot| Record { ending: Ending::Valid, kind: None, ..record(slot) };
         let records = left.clone().flat_map(|shard| plan.slots(shard).map(valid)).collect();
-        let merged =
-            Summary::merged(&Loaded { plan: plan.clone(), records, complete: left.collect() });
+        let merged = Summary::merged(&Loaded {
+            records,
+            complete: left.collect(),
+            ..Loaded::empty(plan.clone())
+        });
         assert_eq!((merged.verdict, merged.missing), (Ending::Unknown, vec![lost]));
     }
 

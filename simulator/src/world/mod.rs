@@ -23,7 +23,6 @@ pub(crate) mod outputs;
 pub(crate) mod panic_guard;
 pub(crate) mod random_faults;
 
-use rashomon_search::triage::coverage::{FaultStats, Traffic};
 use std::collections::VecDeque;
 
 use rand::RngExt;
@@ -32,6 +31,7 @@ use rashomon_harness::internal::operation::entry::Entry;
 use rashomon_harness::internal::plan::streams::{Stream, stream};
 use rashomon_harness::internal::results::messages::DeliveryStatus;
 use rashomon_nemesis::{Grudge, LinkFault, Part};
+use rashomon_search::triage::coverage::{FaultStats, Traffic};
 use rashomon_stores::internal::observe::Observer;
 use rashomon_stores::internal::replica::durability_gate::Gate;
 use rashomon_stores::internal::witness::promise::Promise;

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use anyhow::anyhow;
+use anyhow::{anyhow, bail};
 use clap::Args;
 use rashomon_campaign::internal::runner::page::{APPLIED_ISSUES_FILE, render_page};
 use rashomon_campaign::internal::runner::reported::{applied_issues, common_directory};
@@ -18,6 +18,7 @@ use rashomon_search::triage::record::Ending;
 use serde::Deserialize;
 
 use crate::cli::campaign::{Place, SummaryOptions, pages};
+use crate::cli::check::shards::ShardedCheckInput;
 use crate::cli::hunt::output::{report_hunt, write_bug_reports};
 use crate::cli::shared::shards::{Mergeable, ShardResult, merge};
 use crate::cli::sim::shards::ShardedSeeds;
@@ -47,36 +48,60 @@ fn merge_shards(arguments: &MergeArguments) -> anyhow::Result<Exit> {
     let (options, path) = (&arguments.summary_options, arguments.directories[0].display());
     let directories: Vec<PathBuf> =
         arguments.directories.iter().flat_map(|it| searched(it)).collect();
-    let campaign = merge(&directories)?;
-    let (seeds, keys) = match (merge(&directories), merge(&directories)) {
-        // A missing directory or a stray file must not hide the violations of the other shards.
-        (Err(error), _) | (_, Err(error)) if campaign.is_some() => {
-            print_stderr!("warning: {error}");
-            (None, None)
-        }
-        (seeds, keys) => (seeds?, keys?),
-    };
-    let found = [
-        (campaign.is_some(), "`campaign`, `hunt` or `sim`"),
-        (seeds.is_some(), "`sim` in the files seeds-*.json"),
-        (keys.is_some(), "`check --shard`"),
-    ];
-    for (_, command) in found.iter().filter(|(is_found, _)| *is_found).skip(1) {
-        print_stderr!(
-            "warning: the results of {command} are ignored; merge each command's directories separately"
-        );
-    }
-    match (campaign, seeds, keys) {
-        (Some(campaign), ..) => print_campaign(campaign, arguments),
+    match Merged::read(&directories)? {
+        Some(Merged::Campaign(campaign)) => print_campaign(campaign, arguments),
         _ if !options.is_text_or_json_only() => {
             let problem = "--against, --known, --markdown and --junit apply only to the results of a campaign";
             Err(anyhow!("{problem}, and {path} contains none"))
         }
-        (_, Some(seeds), _) => Ok(sim::shards::print_merged(seeds, options.is_json())),
-        (.., Some(keys)) => Ok(check::shards::print_merged(keys, options.is_json())),
-        (None, None, None) => {
+        Some(Merged::Seeds(seeds)) => Ok(sim::shards::print_merged(seeds, options.is_json())),
+        Some(Merged::Keys(keys)) => Ok(check::shards::print_merged(keys, options.is_json())),
+        None => {
             let commands = "`campaign`, `hunt`, `sim --shard` or `check --shard`";
             Err(anyhow!("{path} contains no results of {commands}"))
+        }
+    }
+}
+
+/// The merged results of one command.
+#[allow(clippy::large_enum_variant, reason = "a command has only one")]
+enum Merged {
+    Campaign(Campaign),
+    Seeds(ShardResult<ShardedSeeds>),
+    Keys(ShardResult<ShardedCheckInput>),
+}
+
+impl Merged {
+    /// Reads `directories`. Fails if they hold the results of several commands, which have no common verdict.
+    fn read(directories: &[PathBuf]) -> anyhow::Result<Option<Self>> {
+        let campaign = merge(directories)?;
+        let (seeds, keys) = match (merge(directories), merge(directories)) {
+            // A missing directory or a stray file must not hide the violations of the other shards.
+            (Err(error), _) | (_, Err(error)) if campaign.is_some() => {
+                print_stderr!("warning: {error}");
+                (None, None)
+            }
+            (seeds, keys) => (seeds?, keys?),
+        };
+        let all =
+            [campaign.map(Merged::Campaign), seeds.map(Merged::Seeds), keys.map(Merged::Keys)];
+        let mut found = all.into_iter().flatten();
+        let first = found.next();
+        if let (Some(first), Some(second)) = (&first, found.next()) {
+            bail!(
+                "{} and {} come from different commands; keep and merge their directories separately",
+                first.files(),
+                second.files()
+            );
+        }
+        Ok(first)
+    }
+
+    fn files(&self) -> &'static str {
+        match self {
+            Merged::Campaign(_) => "the logs runs*.jsonl",
+            Merged::Seeds(_) => "the files seeds-*.json",
+            Merged::Keys(_) => "the files keys-*.json",
         }
     }
 }
@@ -175,11 +200,18 @@ pub(super) fn has_results(directory: &Path) -> bool {
 
 /// Merges the campaign, hunt or range of seeds in `directory`, if there is one, and renders its page.
 pub(super) fn page_of(directory: &Path) -> anyhow::Result<Option<MergedPage>> {
-    let directories = searched(directory);
-    let Some(Campaign { merged, paths, .. }) = merge(&directories)? else {
-        let seeds = merge(&directories)?.map(sim::shards::merged_view);
-        let place = directory.to_owned();
-        return Ok(seeds.map(|(view, exit)| MergedPage { page: view.page(), view, place, exit }));
+    let Campaign { merged, paths, .. } = match Merged::read(&searched(directory))? {
+        Some(Merged::Campaign(campaign)) => campaign,
+        Some(Merged::Seeds(seeds)) => {
+            let (view, exit) = sim::shards::merged_view(seeds);
+            return Ok(Some(MergedPage {
+                page: view.page(),
+                view,
+                place: directory.to_owned(),
+                exit,
+            }));
+        }
+        Some(Merged::Keys(_)) | None => return Ok(None),
     };
     let place = common_directory(&paths).to_owned();
     let applied = place.join(APPLIED_ISSUES_FILE);

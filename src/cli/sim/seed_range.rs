@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use rashomon_campaign::internal::runner::campaign::CampaignSettings;
-use rashomon_search::campaign::log::Loaded;
+use rashomon_harness::internal::run_files::version::Versioned;
 use rashomon_search::campaign::plan::{Plan, Shard};
 use rashomon_search::campaign::summary::Summary;
 use rashomon_search::triage::record::Ending;
@@ -44,8 +44,9 @@ fn campaign_settings(
     campaign.plan.shards = campaign.shard.count;
     campaign.known = arguments.summary_options.known.issues();
     campaign.limits.until_violation = !arguments.keep_going;
-    if arguments.summary_options.has_junit() {
-        // Each run is a test case.
+    let has_page = arguments.out.is_some() && campaign.shard == Shard::WHOLE;
+    if has_page || arguments.summary_options.has_junit() {
+        // These show every run.
         campaign.limits.listed_runs_max = usize::MAX;
     }
     Ok(campaign)
@@ -53,7 +54,8 @@ fn campaign_settings(
 
 /// Returns the directory for the log: `out` itself for a shard or a resumed range, and else a new one in it.
 fn directory_in(out: &Path, plan: &Plan, is_shard: bool) -> anyhow::Result<PathBuf> {
-    let own = (is_shard || Loaded::is_in(out)).then_some(out);
+    let is_resumed = out.canonicalize().is_ok_and(|out| is_unsharded_range(&out));
+    let own = (is_shard || is_resumed).then_some(out);
     let name = format!("{DIRECTORY_NAME}-{}-to-{}", plan.first, plan.last);
     prepare_output_directory(own, out, &name)
 }
@@ -83,26 +85,27 @@ fn search(
     let summary = baseline.into_iter().fold(summary, Summary::against);
 
     // No run is kept, because its seed repeats it exactly.
-    let runs = stored.runs();
+    let repeat = |seed: u64| run_seed(settings, seed, RecordOptions::NOTHING);
+    let runs = stored.lines_of(campaign.shard);
     let lowest = runs.iter().find(|run| run.record.ending == Ending::Violation);
-    let repeated = lowest.map(|run| run_seed(settings, run.record.seed, RecordOptions::NOTHING));
-    let mut first = repeated.transpose()?;
+    let mut first = lowest.map(|run| repeat(run.record.seed)).transpose()?;
     // In a directory with a log, the reports of the kinds stand for that run.
     let parent = out.filter(|_| directory.as_deref() != out);
     let saved = first.as_mut().map_or(Exit::Valid, |first| save_run(first, parent, false));
 
     let mut view = options.view(&summary, &stored, place);
-    if let Some(first) = &first {
-        let kinds = summary.kinds.iter().zip(&mut view.kinds);
-        for (_, entry) in kinds.filter(|(kind, _)| kind.first.seed == first.seed) {
-            entry.facts.extend(cause_facts(&first.judged.results));
-        }
+    for (kind, entry) in summary.kinds.iter().zip(&mut view.kinds) {
+        let facts = match &first {
+            Some(first) if first.seed == kind.first.seed => cause_facts(&first.judged.results),
+            _ => cause_facts(&repeat(kind.first.seed)?.judged.results),
+        };
+        entry.facts.extend(facts);
     }
     let results = SeedResults::of(&summary, &runs, first);
     if !results.violations.is_empty() {
         view.headline += &format!(": {}", list_seeds(&results.violations));
     }
-    let exit = options.output(&view, &results, &stored).worst(saved);
+    let exit = options.output(&view, &Versioned::new(&results), &stored).worst(saved);
     if failure.is_none() {
         options.note_missed_bugs(&arguments.settings.options.bug, &stored);
     }

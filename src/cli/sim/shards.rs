@@ -1,4 +1,4 @@
-//! Reads the files `seeds-I-of-N.json`, in which `rashomon sim` saved its results up to format 8. They
+//! Reads the files `seeds-I-of-N.json`, which are the results of `rashomon sim` in release 0.7. They
 //! have only totals, and so cannot become the log of a campaign.
 
 use std::fmt;
@@ -81,14 +81,20 @@ fn overall_verdict(coverage: &Coverage) -> VerdictKind {
     }
 }
 
-/// Returns the results of the `merged` shards, and the message that names the missing ones.
+/// Returns the results of the `merged` shards, and the message that says what is missing.
 fn results_of(merged: ShardResult<ShardedSeeds>) -> (SeedResults, Option<String>) {
     let incomplete = merged.incomplete();
     let mut results = merged.summary;
     if let Some(finding) = &incomplete {
         results.verdict = results.verdict.worst(finding.kind.verdict());
     }
-    (results, incomplete.map(|finding| finding.message))
+    // Only a signal ends the seeds early without a violation.
+    let planned = merged.work.last.saturating_sub(merged.work.first).saturating_add(1);
+    let finished = results.tally.coverage.as_ref().map_or(0, |coverage| coverage.seeds);
+    let is_interrupted = finished < planned && results.violations.is_empty();
+    let interruption =
+        is_interrupted.then(|| format!("interrupted after {finished} of {planned} seeds"));
+    (results, incomplete.map(|finding| finding.message).or(interruption))
 }
 
 /// Returns the view of the `merged` shards for a page, and the exit code.

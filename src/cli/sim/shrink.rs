@@ -1,13 +1,12 @@
 //! `rashomon shrink`: minimises a simulated scenario while preserving its violation.
 
-use anyhow::anyhow;
-use rashomon_search::triage::record::Ending;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+use anyhow::anyhow;
 use clap::Args;
 use rashomon_campaign::internal::output::{OutputKind, SHRUNK_SCENARIO_HEADER};
 use rashomon_campaign::internal::runner::campaign::CampaignSettings;
@@ -16,6 +15,7 @@ use rashomon_harness::internal::text::text_file;
 use rashomon_harness::results::Results;
 use rashomon_nemesis::internal::language::duration::parse_duration;
 use rashomon_report::internal::run::terminal::proof::counterexample_in;
+use rashomon_search::triage::record::Ending;
 use rashomon_simulator::Scenario;
 use rashomon_simulator::internal::scenario::file::ScenarioFile;
 use rashomon_simulator::internal::scenario::tuning::Tuning;
@@ -51,7 +51,7 @@ pub(in crate::cli) struct ShrinkArguments {
     /// Shrink the scenario in this file
     #[arg(long, value_name = "FILE", conflicts_with_all = ids_of::<SettingsArguments>())]
     scenario: Option<PathBuf>,
-    /// Maximum number of scenarios to try
+    /// Stop after about this many scenarios
     #[arg(long, value_name = "N", default_value_t = 5_000)]
     tries: usize,
     /// Output file for the minimised scenario. Default: STORE-BUG-SEED.toml
@@ -128,9 +128,15 @@ fn scenario_to_shrink(arguments: &ShrinkArguments) -> anyhow::Result<ControlFlow
     Ok(match (summary.kinds.first(), failure) {
         (_, Some(signal)) => ControlFlow::Break(signal),
         (Some(kind), None) => ControlFlow::Continue(Scenario::generate(kind.first.seed, &settings)),
-        // The progress has shown the error.
-        (None, None) if summary.verdict == Ending::Bug => ControlFlow::Break(Exit::Bug),
-        (None, None) => ControlFlow::Break(report_nothing_to_shrink()),
+        (None, None) => {
+            let bug = summary.doubts.into_iter().find(|runs| runs.ending == Ending::Bug);
+            ControlFlow::Break(match bug {
+                Some(bug) => {
+                    fail(Exit::Bug, &*anyhow!("seed {}: {}", bug.first.seed, bug.first.why))
+                }
+                None => report_nothing_to_shrink(),
+            })
+        }
     })
 }
 

@@ -145,7 +145,7 @@ fn shards_of_seeds_are_merged_apart_from_other_ranges_and_link_to_their_run() {
     run(&dir, "merge o", 1);
     let page = report(&dir, "o", 1, "o/index.html");
     let (_, link) = page.split_once("href=\"./").expect("the page links to the run");
-    let (link, _) = link.split_once('"').unwrap();
+    let (link, _) = link.split_once(['"', '#']).unwrap();
     assert!(dir.path().join("o").join(link).is_file(), "{link}");
 }
 

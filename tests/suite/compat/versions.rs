@@ -93,7 +93,7 @@ fn files_of_a_later_release_are_read_despite_unknown_fields() {
     );
     assert_command(&workspace, "rashomon check new/*sim-raft*/history.jsonl", 0, &["VALID"]);
     assert_command(&workspace, "rashomon merge new/campaign", 0, &["2 runs"]);
-    assert_command(&workspace, "rashomon merge new/shards", 0, &["no seed has a violation"]);
+    assert_command(&workspace, "rashomon merge new/shards", 0, &["2 runs"]);
 
     let live = "cd 41b64f6/test-single-traced && sed -i.old 's/^kinds = /novelty = 1\\\nkinds = /' plan.toml";
     assert_command(

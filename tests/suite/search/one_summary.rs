@@ -5,7 +5,7 @@ use std::fs;
 use rashomon_harness::internal::notes::note::{Note, NoteKind};
 use rashomon_harness::results::Results;
 use rashomon_search::triage::evidence::Evidence;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::support::{CommandOutput, TestDir};
 
@@ -169,10 +169,12 @@ fn sim_and_campaign_give_a_violation_the_same_title() {
     let title = |command: &str| {
         let run = rashomon(&dir, &format!("{command} {STALE_READS} --seeds 1..3 --markdown"));
         assert_eq!(run.code(), Some(1), "{}", run.full_output());
-        let title = run.stdout.lines().find(|line| line.contains("stale read (linearizable)"));
-        title.expect(&run.stdout).to_owned()
+        let title = run.stdout.lines().find(|line| line.starts_with("### "));
+        // Only a campaign minimises, and so can name the faults that the violation needs.
+        let (title, _) = title.and_then(|title| title.split_once(')')).expect(&run.stdout);
+        title.to_owned()
     };
-    assert_eq!(title("sim --keep-going"), title("campaign --sim --minimise-time 0s"));
+    assert_eq!(title("sim --keep-going"), title("campaign --sim"));
 }
 
 #[test]
@@ -190,4 +192,37 @@ fn sim_has_known_issues_and_junit_and_resumes() {
     assert_eq!(resumed.code(), Some(0), "{}", resumed.full_output());
     let longer = read(&dir, "runs/latest/runs.jsonl");
     assert_eq!(longer.strip_prefix(&log).map(|added| added.lines().count()), Some(1), "{longer}");
+}
+
+#[test]
+fn only_its_own_violation_stops_a_range_of_seeds() {
+    let dir = TestDir::new();
+    let sim = |options: &str| json(&dir, &format!("sim {STALE_READS} {options}"));
+    // Seeds 2, 3 and 5 have a violation, and 1 and 4 have none.
+    assert_eq!(sim("--seeds 2..5 --shard 1/2 --out o")["violations"], json!([2]));
+    let other = sim("--seeds 2..5 --shard 2/2 --out o");
+    assert_eq!((&other["violations"], other["version"].is_string()), (&json!([3]), true));
+
+    sim("--seeds 1..4 --keep-going --out runs");
+    let entries = fs::read_dir(dir.path().join("runs")).unwrap().map(|entry| entry.unwrap().path());
+    let range =
+        entries.filter(|path| !path.is_symlink()).find(|path| path.join("runs.jsonl").exists());
+    let resumed = sim(&format!("--seeds 4..40 --out {}", range.unwrap().display()));
+    assert_eq!(resumed["violations"], json!([5]));
+}
+
+#[test]
+fn runs_that_stopped_at_a_violation_are_incomplete_once_it_is_waived() {
+    let dir = TestDir::new();
+    dir.write("known.toml", "[[issue]]\nname = 'all'\nsymptom = 'any'\nstore = 'raft'");
+    for (command, out) in
+        [("sim --shard 1/1", "shard"), ("campaign --sim --until-violation", "campaign")]
+    {
+        rashomon(&dir, &format!("{command} {STALE_READS} --seeds 1..40 --out {out}"));
+        for (known, code) in [("", 1), ("--known known.toml", 3)] {
+            let merged = rashomon(&dir, &format!("merge {out} {known}"));
+            assert_eq!(merged.code(), Some(code), "{}", merged.full_output());
+            assert_eq!(merged.stdout.contains("incomplete"), code == 3, "{}", merged.stdout);
+        }
+    }
 }

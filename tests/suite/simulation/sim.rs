@@ -152,7 +152,7 @@ fn an_interrupted_search_prints_partial_results() {
     run.signal("INT");
     let run = run.finish();
     let verdict = run.stdout.lines().find(|line| line.starts_with("UNKNOWN"));
-    assert!(verdict.is_some() && run.stdout.contains("interrupted"), "{}", run.full_output());
+    assert!(verdict.is_some() && run.stdout.contains("not executed"), "{}", run.full_output());
     assert_eq!(run.code(), Some(130), "{}", run.full_output());
     assert!(
         run.stdout.contains(" untested, 0 failed") && run.stderr.contains("stopping"),

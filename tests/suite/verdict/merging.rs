@@ -42,8 +42,12 @@ fn shards_of_every_command_merge_by_the_same_rules() {
             assert!(merged.full_output().contains(message), "{case}");
         }
     }
-    let mixed = run("merge campaign seeds keys");
-    assert_eq!(mixed.stderr.matches("are ignored").count(), 2, "{}", mixed.full_output());
+    dir.unpack("2a8316a/sim-shards");
+    for directories in ["campaign seeds", "campaign keys", "seeds 2a8316a/sim-shards"] {
+        let mixed = run(&format!("merge {directories}"));
+        assert_eq!(mixed.code(), Some(2), "{}", mixed.full_output());
+        assert!(mixed.stderr.contains("from different commands"), "{}", mixed.full_output());
+    }
 }
 
 #[test]

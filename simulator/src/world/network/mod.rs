@@ -2,7 +2,6 @@
 
 mod links;
 
-use rashomon_search::triage::coverage::Traffic;
 use std::cell::RefCell;
 use std::fmt::Debug;
 use std::rc::Rc;
@@ -10,6 +9,7 @@ use std::rc::Rc;
 use rand::{Rng, RngExt};
 use rand_chacha::ChaCha8Rng;
 use rashomon_nemesis::{Grudge, LinkFault};
+use rashomon_search::triage::coverage::Traffic;
 use rashomon_stores::internal::observe::Envelope;
 use rashomon_stores::internal::replica::node_collections::NodeMap;
 use rashomon_stores::replica::NodeId;
