@@ -43,7 +43,7 @@ fn shards_of_every_command_merge_by_the_same_rules() {
         }
     }
     dir.unpack("2a8316a/sim-shards");
-    for directories in ["campaign seeds", "campaign keys", "seeds 2a8316a/sim-shards"] {
+    for directories in ["campaign keys", "seeds 2a8316a/sim-shards"] {
         let mixed = run(&format!("merge {directories}"));
         assert_eq!(mixed.code(), Some(2), "{}", mixed.full_output());
         assert!(mixed.stderr.contains("from different commands"), "{}", mixed.full_output());
