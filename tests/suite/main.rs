@@ -15,6 +15,7 @@ mod own_stores;
 #[cfg(target_os = "linux")]
 mod ownership;
 mod report;
+mod rust_stores;
 mod search;
 mod simulation;
 #[path = "../support/mod.rs"]

@@ -1,4 +1,4 @@
-//! Tests of users' own stores: store files, test commands and Rust libraries.
+//! Tests of users' own stores: store files and test commands.
 
 mod client_errors;
 #[cfg(target_os = "linux")]
@@ -8,11 +8,8 @@ mod confinement;
 #[cfg(target_os = "linux")]
 mod contact;
 mod custom_workloads;
-mod embedded;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod embedded_suites;
-mod eventual;
-mod liveness;
 #[cfg(target_os = "linux")]
 mod missing_programs;
 #[cfg(target_os = "linux")]
@@ -24,11 +21,6 @@ mod restarts;
 mod retries;
 #[cfg(target_os = "linux")]
 mod runtime;
-mod rust_admin;
-mod rust_test_output;
-mod rust_tests;
-mod rust_threads;
-mod rust_virtual_time;
 mod saved_inputs;
 mod setup_errors;
 pub(crate) mod store_files;

@@ -164,7 +164,7 @@ mod subjects {
 /// Runs `subject` with these `options` and `variables`, and returns what Cargo would show.
 fn run(dir: &TestDir, subject: &str, options: &str, variables: &[(&str, &str)]) -> String {
     let mut test = Command::new(env::current_exe().unwrap());
-    test.args(["--exact", &format!("own_stores::rust_test_output::subjects::{subject}")]);
+    test.args(["--exact", &format!("rust_stores::rust_test_output::subjects::{subject}")]);
     for inherited in ["RUST_LOG", "RUST_BACKTRACE", "RUST_TEST_NOCAPTURE"] {
         test.env_remove(inherited);
     }

@@ -446,7 +446,7 @@ fn a_store_that_forgets_passes_without_kills() {
 #[ignore = "slow tier"]
 fn the_printed_command_repeats_the_violation() {
     let dir = TestDir::new();
-    let name = "own_stores::rust_tests::a_store_that_forgets_passes_without_kills";
+    let name = "rust_stores::rust_tests::a_store_that_forgets_passes_without_kills";
     let run = |options: &str| {
         let mut test = Command::new(std::env::current_exe().unwrap());
         dir.spawn(test.args(["--exact", name]).env("RASHOMON_OPTIONS", options)).finish().stdout
@@ -493,7 +493,7 @@ fn a_busy_machine_minimises_as_far_as_an_idle_one() {
 #[ignore = "slow tier"]
 fn a_valid_test_keeps_its_runs_on_request() {
     let dir = TestDir::new();
-    let name = "own_stores::rust_tests::a_store_that_forgets_passes_without_kills";
+    let name = "rust_stores::rust_tests::a_store_that_forgets_passes_without_kills";
     let mut test = Command::new(std::env::current_exe().unwrap());
     test.args(["--nocapture", "--exact", name]).env("RASHOMON_OPTIONS", "--keep-valid");
     let output = dir.spawn(&mut test).finish().full_output();
@@ -511,7 +511,7 @@ fn a_valid_test_keeps_its_runs_on_request() {
 #[ignore = "slow tier"]
 fn a_long_command_is_not_replaced_by_one_for_the_binary() {
     let dir = TestDir::new();
-    let name = "own_stores::rust_tests::a_store_that_forgets_passes_without_kills";
+    let name = "rust_stores::rust_tests::a_store_that_forgets_passes_without_kills";
     let schedule = "then wait 200ms; then kill everyone for 10ms;".repeat(100);
     let options = format!("--time-limit 2s --schedule '{schedule}' --out runs");
     let mut test = Command::new(std::env::current_exe().unwrap());
@@ -541,7 +541,7 @@ fn a_violation_in_real_time_has_its_counterexample_and_command() {
 #[test]
 #[ignore = "slow tier"]
 fn a_panic_in_a_spawned_task_is_a_crash() {
-    let parts = ["panicked at tests/suite/own_stores/rust_tests.rs", "torn log"];
+    let parts = ["panicked at tests/suite/rust_stores/rust_tests.rs", "torn log"];
     assert_fails(simulated::<PANICS_AFTER_RESTART>().options(KILLS), "VIOLATION", &parts);
     let live = Test::<Register<PANICS_AFTER_RESTART>>::new().seeds(1..=1).options(KILLS);
     assert_fails(live, "VIOLATION", &parts);

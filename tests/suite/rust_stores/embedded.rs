@@ -236,7 +236,7 @@ async fn the_command_that_reproduces_a_run_selects_its_test() {
     rashomon_report::save(&judged, &directory).expect("the report is saved");
 
     let command = &judged.results.reproduce;
-    let name = "own_stores::embedded::the_command_that_reproduces_a_run_selects_its_test";
+    let name = "rust_stores::embedded::the_command_that_reproduces_a_run_selects_its_test";
     let (_, filter) = command.split_once(" --exact ").expect("a filter");
     let mut list = Command::new(std::env::current_exe().expect("the test binary"));
     let listed = dir.spawn(list.args(["--list", "--exact"]).args(filter.split(' '))).finish();

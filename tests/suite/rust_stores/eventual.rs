@@ -14,7 +14,7 @@ use serde_json::Value as Json;
 use tokio::time::Instant;
 
 use super::rust_tests::assert_fails;
-use super::store_files::read;
+use crate::own_stores::store_files::read;
 use crate::support::{CommandOutput, Need, TestDir};
 
 const EVENTUAL: &str = "convergence,no-lost-writes,no-resurrection,no-values-from-nowhere";
