@@ -22,6 +22,7 @@ use crate::system::Simulated;
 use crate::verdict::check::run_system_seed;
 use crate::verdict::{CheckedRun, SeedError};
 
+#[doc(hidden)]
 impl CheckedRun {
     /// Returns what this run has tested.
     pub fn coverage(&self) -> Coverage {
