@@ -18,6 +18,7 @@ use rashomon_harness::internal::workload::script::{Planned, Script};
 use rashomon_nemesis::Node;
 
 use super::anomalies::is_acknowledged_write;
+use super::fault_index::FaultIndex;
 use super::sides::{RecordedFault, side_of};
 
 /// Request counts and latencies.
@@ -118,9 +119,10 @@ impl Measures {
         if !history.operations().any(is_acknowledged_write) {
             measures.unjudged += std::mem::take(&mut measures.reads);
         }
+        let index = FaultIndex::new(&measures.faults);
         for stale in measured.stale {
             let at_ns = history.operation(stale.op).call_time().unwrap_or(0);
-            let in_fault = is_during_fault(&measures.faults, at_ns);
+            let in_fault = index.is_active(at_ns);
             measures.stale.push(Stale {
                 at_ns,
                 behind_ns: stale.behind_ns,
@@ -133,10 +135,9 @@ impl Measures {
 
     /// Returns how many of the [`reads`](Self::reads) were invoked while no fault was active.
     pub(super) fn reads_in_calm(&self, history: &History, options: &Options) -> u64 {
-        let faults = self.faults.clone();
+        let index = FaultIndex::new(&self.faults);
         let is_counted = move |read: &Operation<'_>| {
-            read.process() < FINAL_READERS
-                && !is_during_fault(&faults, read.call_time().unwrap_or(0))
+            read.process() < FINAL_READERS && !index.is_active(read.call_time().unwrap_or(0))
         };
         staleness_of(history, options, &is_counted).reads.min(self.reads)
     }
@@ -148,12 +149,11 @@ impl Measures {
         (script, nodes, client_links): (&Script, u16, bool),
         is_counted: impl Fn(&rashomon_harness::operation::Operation) -> bool,
     ) -> Self {
-        let faults = faults.iter().filter(|span| span.is_fault() && !span.is_background_crash());
-        let faults: Vec<RecordedFault> = faults.map(RecordedFault::new).collect();
-        let mut measures = Measures {
-            faults: faults.iter().map(|fault| fault.span.clone()).collect(),
-            ..Measures::default()
-        };
+        let mut spans = faults.to_vec();
+        spans.retain(|span| span.is_fault() && !span.is_background_crash());
+        spans.sort_by_key(|span| span.from_ns);
+        let faults = Faults::new(&spans, nodes);
+        let mut measures = Measures { faults: spans.clone(), ..Measures::default() };
         let clients = u64::from(script.clients());
         // A client's side is unknown if clients use only some of the nodes.
         let working = || history.operations().filter(|it| it.process() < FINAL_READERS);
@@ -162,30 +162,16 @@ impl Measures {
         );
         let used = BTreeSet::from_iter(working().filter_map(Operation::node));
         let client_links = client_links && (used.is_empty() || used.len() >= homes.len());
-        for operation in history.operations() {
+        let mut requests: BTreeMap<Node, Vec<Operation<'_>>> = BTreeMap::new();
+        for operation in working() {
+            let home = home_node(operation.process() % clients.max(1), nodes);
+            requests.entry(home).or_default().push(operation);
             let (f, key, value) = (operation.f().into(), operation.key(), operation.input());
-            if operation.process() < FINAL_READERS
-                && is_counted(&rashomon_harness::operation::Operation { f, key, value })
-            {
-                let home = home_node(operation.process() % clients.max(1), nodes);
-                measures.count_operation(operation, client_links.then_some(home), (&faults, nodes));
+            if is_counted(&rashomon_harness::operation::Operation { f, key, value }) {
+                measures.count_operation(operation, client_links.then_some(home), &faults);
             }
         }
-        for fault in faults.iter().filter(|fault| fault.span.took_effect) {
-            let Some(healed) = fault.span.to_ns else { continue };
-            let affected = fault.affected(&faults, nodes);
-            let tests_recovery = |request: &Operation<'_>| {
-                let home = home_node(request.process() % clients.max(1), nodes);
-                let is_affected = affected.is_empty() || affected.contains(&home);
-                is_affected && request.call_time() >= Some(healed)
-            };
-            if working().any(|request| tests_recovery(&request)) {
-                let served =
-                    working().filter(tests_recovery).filter(|request| was_served(*request));
-                let first = served.filter_map(Operation::return_time).min();
-                measures.recoveries.push(first.map(|end| end.saturating_sub(healed)));
-            }
-        }
+        measures.recoveries = faults.recoveries(&requests);
         let unsent = unsent_operations(history, script, nodes);
         for planned in unsent.into_iter().filter(|it| is_counted(&it.operation)) {
             let at = planned.at.as_nanos() as u64;
@@ -194,7 +180,7 @@ impl Measures {
                 (at, at),
                 false,
                 client_links.then_some(home),
-                (&faults, nodes),
+                &faults,
             ) {
                 load.due += 1;
                 load.left_out += 1;
@@ -208,7 +194,7 @@ impl Measures {
         &mut self,
         operation: Operation<'_>,
         home: Option<Node>,
-        (faults, nodes): (&[RecordedFault<'_>], u16),
+        faults: &Faults<'_>,
     ) {
         let at = operation.call_time().unwrap_or(0);
         let answered = was_served(operation);
@@ -216,8 +202,8 @@ impl Measures {
         let latency = end.map(|end| end.saturating_sub(at));
         let times = (at, end.unwrap_or(at));
         let is_rejected = answered && operation.outcome() == Outcome::Fail;
-        if !(is_rejected && faults.iter().any(|fault| fault.overlaps(times.0, times.1))) {
-            self.phase_and_side_counters(times, answered, home, (faults, nodes))
+        if !is_rejected || faults.around(times.0, times.1).is_empty() {
+            self.phase_and_side_counters(times, answered, home, faults)
                 .for_each(|load| load.count_request(answered, latency));
         }
         self.beats.push((at, answered));
@@ -231,24 +217,88 @@ impl Measures {
         (at, end): (u64, u64),
         answered: bool,
         home: Option<Node>,
-        (faults, nodes): (&[RecordedFault<'_>], u16),
+        faults: &Faults<'_>,
     ) -> impl Iterator<Item = &mut Load> {
         // A request that is in flight when a fault is injected is exposed to that fault.
+        let nearby = faults.around(at, end);
         let phase = match () {
-            () if faults.iter().any(|fault| fault.overlaps(at, end)) => 1,
-            () if faults.iter().all(|fault| at < fault.span.from_ns) => 0,
+            () if !nearby.is_empty() => 1,
+            () if faults.index.is_before_all(at) => 0,
             () => 2,
         };
         // A response that arrives after the node's side has changed counts for neither side.
-        let side_at = |time| side_of(home?, faults, nodes, time);
+        let side_at = |time| side_of(home?, nearby, faults.nodes, time);
         let side = side_at(at).filter(|side| !answered || side_at(end) == Some(*side));
         let sides = &mut self.sides;
         [&mut self.phases[phase]].into_iter().chain(side.map(|side| &mut sides[side as usize]))
     }
 }
 
-fn is_during_fault(faults: &[FaultSpan], at_ns: u64) -> bool {
-    faults.iter().any(|fault| fault.from_ns <= at_ns && fault.to_ns.is_none_or(|to| at_ns < to))
+/// The faults of a run, in the order in which they began.
+struct Faults<'a> {
+    all: Vec<RecordedFault<'a>>,
+    index: FaultIndex,
+    /// Number of nodes.
+    nodes: u16,
+}
+
+impl<'a> Faults<'a> {
+    fn new(spans: &'a [FaultSpan], nodes: u16) -> Self {
+        let all = spans.iter().map(RecordedFault::new).collect();
+        Faults { all, index: FaultIndex::new(spans), nodes }
+    }
+
+    /// Returns some faults, which include all that were active from `from` to `until`.
+    fn around(&self, from: u64, until: u64) -> &[RecordedFault<'a>] {
+        &self.all[self.index.around(from, until)]
+    }
+
+    /// Returns the [recovery times](Measures::recoveries). `requests` has those of each node's clients.
+    fn recoveries(&self, requests: &BTreeMap<Node, Vec<Operation<'_>>>) -> Vec<Option<u64>> {
+        let responses: BTreeMap<Node, Vec<NextResponse>> =
+            requests.iter().map(|(node, sent)| (*node, next_responses(sent))).collect();
+        let mut recoveries = Vec::new();
+        for fault in self.all.iter().filter(|fault| fault.span.took_effect) {
+            let Some(healed) = fault.span.to_ns else { continue };
+            let affected =
+                fault.affected(self.around(healed.saturating_sub(1), healed), self.nodes);
+            let mut tested = Vec::new();
+            for (node, responses) in &responses {
+                if affected.is_empty() || affected.contains(node) {
+                    let first = responses.partition_point(|next| next.sent_ns < healed);
+                    tested.extend(responses.get(first));
+                }
+            }
+            if !tested.is_empty() {
+                let first = tested.iter().filter_map(|next| next.served_ns).min();
+                recoveries.push(first.map(|end| end.saturating_sub(healed)));
+            }
+        }
+        recoveries
+    }
+}
+
+/// When a request was sent, and the earliest response to it or to a later request.
+struct NextResponse {
+    sent_ns: u64,
+    served_ns: Option<u64>,
+}
+
+/// Returns an element for each of `requests`, in the order in which they were sent.
+fn next_responses(requests: &[Operation<'_>]) -> Vec<NextResponse> {
+    let mut responses = Vec::new();
+    for request in requests {
+        let Some(sent_ns) = request.call_time() else { continue };
+        let served_ns = request.return_time().filter(|_| was_served(*request));
+        responses.push(NextResponse { sent_ns, served_ns });
+    }
+    responses.sort_by_key(|next| next.sent_ns);
+    let mut earliest = None;
+    for next in responses.iter_mut().rev() {
+        earliest = next.served_ns.into_iter().chain(earliest).min();
+        next.served_ns = earliest;
+    }
+    responses
 }
 
 /// Returns the node that a client connects to by default.
@@ -344,12 +394,12 @@ mod tests {
 
     #[test]
     fn requests_that_span_a_partition_boundary_count_in_the_right_phase() {
-        let span = span("cut n1 | n2, n3", 10, 20);
-        let faults = [RecordedFault::new(&span)];
+        let spans = [span("cut n1 | n2, n3", 10, 20)];
+        let faults = Faults::new(&spans, 3);
         let counted = |during, answered| {
             let mut measures = Measures::default();
             measures
-                .phase_and_side_counters(during, answered, Some(Node(1)), (&faults, 3))
+                .phase_and_side_counters(during, answered, Some(Node(1)), &faults)
                 .for_each(|load| load.due += 1);
             (measures.phases.map(|load| load.due), measures.sides.map(|load| load.due))
         };

@@ -13,12 +13,14 @@
 //! | `warnings` | the runs' warnings, and the figures that they affect |
 //! | `measure` | availability, latency and recovery time of one run |
 //! | `visibility` | replication lag, and the time to agree after a fault |
+//! | `fault_index` | the faults around a moment |
 //! | `sides` | the nodes that have a majority during a partition |
 //! | `hierarchy` | how often each guarantee held |
 //! | `tradeoff` | the CAP and PACELC classification, and summary sentences |
 
 pub mod anomalies;
 mod contention;
+mod fault_index;
 pub mod hierarchy;
 mod measure;
 pub mod measured_run;

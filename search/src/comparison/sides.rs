@@ -24,7 +24,7 @@ impl<'a> RecordedFault<'a> {
     }
 
     /// Returns whether the fault was active at some time from `from` to `until`.
-    pub(super) fn overlaps(&self, from: u64, until: u64) -> bool {
+    fn overlaps(&self, from: u64, until: u64) -> bool {
         self.span.from_ns <= until && self.span.to_ns.is_none_or(|to| from < to)
     }
 
