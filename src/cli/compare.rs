@@ -122,6 +122,8 @@ pub(super) fn run(arguments: &CompareArguments) -> Exit {
 }
 
 const DEFAULT_TIME_LIMIT: Duration = Duration::from_secs(15);
+/// Maximum number of operations in a run, all of which are generated before it starts.
+const OPERATIONS_MAX: f64 = 10e6;
 /// The number of nodes, if all stores support it.
 const DEFAULT_NODES: u16 = 5;
 
@@ -200,7 +202,12 @@ fn resolve_arguments(arguments: &CompareArguments) -> anyhow::Result<Resolved> {
         let is_single_node = *selected.0.nodes().0.end() == 1;
         let store = Capabilities::of(&*selected.0, (!is_single_node).then_some(nodes))?;
         let expect = options.expectation(selected)?;
-        candidates.push(Candidate { profile: store.profile.clone(), nodes: store.nodes, expect });
+        candidates.push(Candidate {
+            profile: store.profile.clone(),
+            nodes: store.nodes,
+            expect,
+            client_programs: None,
+        });
         capabilities.push(store);
     }
     Capabilities::check_together(&capabilities)?;
@@ -255,7 +262,7 @@ fn resolve_arguments(arguments: &CompareArguments) -> anyhow::Result<Resolved> {
     let longest = timeouts.fold(Plan::OPERATION_TIMEOUT_MS, u64::max);
     let random = FaultPlan::Drawn { kinds: nemesis.clone(), swarm: false, seed: 0, time, nodes };
     let timed = random.schedule_at(request.nemesis_interval).map_err(anyhow::Error::msg)?;
-    let shared = SharedPlan {
+    let mut shared = SharedPlan {
         workload,
         nemesis,
         schedule: schedule.clone().or(timed),
@@ -268,6 +275,21 @@ fn resolve_arguments(arguments: &CompareArguments) -> anyhow::Result<Resolved> {
         seed: options.plan.seed_range().map_or_else(random_seed, |seeds| *seeds.start()),
         runs,
     };
+    for (store, candidate) in stores.iter().zip(&mut candidates) {
+        // The store's own workload runs in a closed loop, without a pool.
+        if store.0.properties().has_client_processes && workload.custom().is_none() {
+            let pool = options.plan.concurrency.unwrap_or(shared.program_pool());
+            candidate.client_programs = Some(pool);
+            if options.plan.rate.is_none() {
+                shared.rate = shared.rate.min(shared.rate_sustained_by(pool));
+            }
+        }
+    }
+    if shared.rate * shared.time_limit_s > OPERATIONS_MAX {
+        bail!(
+            "a run of a comparison has at most {OPERATIONS_MAX} operations; lower --rate or --time-limit"
+        );
+    }
     Ok(Resolved { shared, stores, candidates, capabilities, schedule, has_contention })
 }
 
@@ -363,7 +385,7 @@ fn run_on_real_processes(
                 let is_narrated = verbosity() == Detail::Verbose;
                 runtime.block_on(run_and_save(runner, &plan, &directory, &signals, is_narrated))
             };
-            let (finished, exit) = run(shared.live_plan_of(&*store.0, candidate, seed), "");
+            let (finished, exit) = run(shared.plan_of(candidate, seed), "");
             worst = worst.worst(exit);
             let Some(finished) = finished else { break };
             // Otherwise the warnings are printed below the table.
@@ -395,7 +417,7 @@ fn run_on_real_processes(
 /// Returns the command that repeats the comparison.
 fn reproduce_command(options: &RunOptions, resolved: &Resolved) -> String {
     let Resolved { shared, stores, candidates, schedule, .. } = resolved;
-    let SharedPlan { workload, nodes, concurrency, rate, time_limit_s, runs, seed, .. } = shared;
+    let SharedPlan { workload, nodes, rate, time_limit_s, runs, seed, .. } = shared;
     let mut words = vec!["rashomon compare".to_owned()];
     words.extend(stores.iter().map(quote));
     words.extend(options.sim.then(|| "--sim".into()));
@@ -404,7 +426,10 @@ fn reproduce_command(options: &RunOptions, resolved: &Resolved) -> String {
         let steps = format!("seed {}; {}", schedule.seed(), schedule.folded_lines().join("; "));
         format!("--schedule {}", quote(steps))
     }));
-    words.push(format!("--nodes {nodes} --concurrency {concurrency} --rate {rate}"));
+    words.push(format!("--nodes {nodes}"));
+    // Naming the default would limit a pool of client programs to it.
+    words.extend(options.plan.concurrency.map(|clients| format!("--concurrency {clients}")));
+    words.push(format!("--rate {rate}"));
     words.push(format!("--time-limit {time_limit_s}s --runs {runs} --seed {seed}"));
     words.extend(shared.roam.then(|| "--roam".into()));
     for (flag, time) in [

@@ -134,7 +134,12 @@ impl StoredComparison {
             let profile = Stores.profile(&store.name, store.nodes)?;
             let claimed = profile.guarantees.clone().for_cluster_size(store.nodes);
             let expect = store.guarantees.clone().filter(|stored| *stored != claimed);
-            candidates.push(Candidate { profile, nodes: store.nodes, expect });
+            candidates.push(Candidate {
+                profile,
+                nodes: store.nodes,
+                expect,
+                client_programs: None,
+            });
         }
         let further = FurtherRuns {
             contention: self.standings.iter().any(|store| !store.contention_runs.is_empty()),

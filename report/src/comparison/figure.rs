@@ -38,7 +38,7 @@ impl Value {
     }
 
     fn served(requests: &RequestStats) -> Option<Self> {
-        let counts = Some([requests.answered, requests.due]);
+        let counts = Some([requests.answered, requests.sent()]);
         Some(Value { number: requests.availability?, text: percent(requests), counts })
     }
 

@@ -233,7 +233,7 @@ fn legend(comparison: &Comparison) -> Block {
         rows.push(Row::text("over", "a fault began, or the run ended, while a write was missing"));
     }
     rows.extend((comparison.plan.runs > 1).then(|| Row::text("from, to", RANGE_NOTE)));
-    if stores.iter().any(|store| !store.warnings.is_empty()) {
+    if stores.iter().flat_map(|store| &store.warnings).any(|warning| !warning.affects.is_empty()) {
         rows.push(Row::text(WARNING_MARK, "a figure that a warning above affects"));
     }
     Block::Rows { rows, label_width: LEGEND_LABEL_WIDTH }
@@ -279,7 +279,10 @@ mod tests {
             trusts_clocks: false,
         };
         let workload = WorkloadName::default();
-        let mut store = StoreSummary::new(&Candidate { profile, nodes: 5, expect: None }, workload);
+        let mut store = StoreSummary::new(
+            &Candidate { profile, nodes: 5, expect: None, client_programs: None },
+            workload,
+        );
         (store.age.reads, store.age.stale, store.cost.minority.due) = (10_000, 1, 100);
         let plan = SharedPlan {
             workload,

@@ -19,15 +19,18 @@ use rashomon_nemesis::Node;
 
 use super::anomalies::is_acknowledged_write;
 use super::fault_index::FaultIndex;
+use super::plan::WARM_UP;
 use super::sides::{RecordedFault, side_of};
+
+/// The largest share of a group of requests that may be unsent. Its availability could differ by as much.
+const LEFT_OUT_SHARE_MAX: f64 = 0.02;
 
 /// Request counts and latencies.
 #[derive(Clone, Debug, Default)]
 pub struct Load {
     /// Number of requests that were scheduled.
     pub due: u64,
-    /// Number of scheduled requests that were never sent, because no client was idle. Ignoring them
-    /// would hide outages (coordinated omission).
+    /// Number of scheduled requests that were never sent, because no client was idle.
     pub left_out: u64,
     /// Number of requests that got a response. A compare-and-set that found another value counts,
     /// except during a fault. It is then left out of all numbers, because one replica can reject it.
@@ -51,10 +54,12 @@ impl Load {
         self.latencies.extend(other.latencies);
     }
 
-    /// Returns the share of scheduled requests that got a response, or `None` if none was
-    /// scheduled.
+    /// Returns the share of the sent requests that got a response. Returns `None` if there were none, or
+    /// if so many were left out that this could hide an outage (coordinated omission).
     pub(crate) fn share(&self) -> Option<f64> {
-        (self.due > 0).then(|| self.answered as f64 / self.due as f64)
+        let sent = self.due - self.left_out;
+        let is_complete = self.left_out as f64 <= LEFT_OUT_SHARE_MAX * self.due as f64;
+        (sent > 0 && is_complete).then(|| self.answered as f64 / sent as f64)
     }
 }
 
@@ -94,7 +99,7 @@ pub struct Measures {
     pub stale: Vec<Stale>,
     /// Bounds on k-atomicity and Δ-atomicity of the registers.
     pub atomicity: Option<Atomicity>,
-    /// For every request, its scheduled time and whether it got a response.
+    /// For every request that was sent, its time and whether it got a response.
     pub beats: Vec<(u64, bool)>,
     /// The faults that were injected.
     pub faults: Vec<FaultSpan>,
@@ -164,6 +169,11 @@ impl Measures {
         let client_links = client_links && (used.is_empty() || used.len() >= homes.len());
         let mut requests: BTreeMap<Node, Vec<Operation<'_>>> = BTreeMap::new();
         for operation in working() {
+            // Without a script, the store's own workload begins during the warm-up.
+            let is_early = operation.call_time() < Some(WARM_UP.as_nanos() as u64);
+            if is_early && script.operations().is_empty() {
+                continue;
+            }
             let home = home_node(operation.process() % clients.max(1), nodes);
             requests.entry(home).or_default().push(operation);
             let (f, key, value) = (operation.f().into(), operation.key(), operation.input());
@@ -185,7 +195,6 @@ impl Measures {
                 load.due += 1;
                 load.left_out += 1;
             }
-            measures.beats.push((at, false));
         }
         measures
     }
@@ -458,7 +467,7 @@ mod tests {
         assert_eq!(measures.converged_ms, Some(7));
         let atomicity = measures.atomicity.expect("it was measured");
         assert_eq!((atomicity.k.at_least, atomicity.delta_ns), (2, Some(1_000_000)));
-        assert_eq!(measures.beats.len(), 7, "excludes final reads, includes unsent requests");
+        assert_eq!(measures.beats.len(), 6, "excludes final reads and unsent requests");
         let [stale] = measures.stale.as_slice() else { panic!("{:?}", measures.stale) };
         assert_eq!((stale.behind_ns, stale.versions, stale.in_fault), (1_000_000, 1, true));
     }

@@ -6,7 +6,6 @@ use rashomon_harness::internal::plan::streams::{Stream, stream};
 use rashomon_harness::internal::workload::name::WorkloadName;
 use rashomon_harness::internal::workload::script::{Planned, Script};
 use rashomon_harness::plan::Plan;
-use rashomon_harness::system::System;
 use rashomon_nemesis::internal::language::schedule::step::Step;
 use rashomon_nemesis::{FaultKinds, FaultPlan, Schedule};
 use serde::{Deserialize, Serialize};
@@ -21,6 +20,10 @@ pub const WARM_UP: Duration = Duration::from_secs(1);
 /// Maximum size of the client pool, unless `concurrency` is larger. The databases that Rashomon
 /// starts accept 500 connections.
 const POOL_MAX: u16 = 400;
+
+/// Maximum size of a pool of client programs, unless the user has chosen one. More processes would starve
+/// the store.
+const PROGRAM_POOL_MAX: u16 = 40;
 
 /// Factor by which the client pool is oversized, because operations arrive at random intervals.
 const POOL_HEADROOM: f64 = 1.25;
@@ -88,16 +91,39 @@ impl SharedPlan {
         WARM_UP + Duration::from_secs_f64(self.time_limit_s)
     }
 
-    /// Returns the size of the client pool. Each node gets enough clients to sustain the request
-    /// rate even if every operation times out, up to 400 clients in total.
-    fn pool(&self) -> u16 {
+    /// Returns the number of clients that the busiest node needs for each request per second, if every
+    /// operation times out.
+    fn clients_per_rate(&self) -> f64 {
         let (nodes, concurrency) = (self.nodes.max(1), self.concurrency.max(1));
         // Operations are assigned to clients round-robin, so this is the share of operations sent
         // to the node with the most clients.
         let share = f64::from(concurrency.div_ceil(nodes)) / f64::from(concurrency);
-        let in_flight = self.rate * share * self.operation_timeout_ms as f64 / 1e3;
-        let per_node = (in_flight * POOL_HEADROOM).ceil() as u16;
-        (per_node.min(POOL_MAX / nodes) * nodes).max(concurrency)
+        share * self.operation_timeout_ms as f64 / 1e3 * POOL_HEADROOM
+    }
+
+    /// Returns the size of the client pool. Each node gets enough clients to sustain the request
+    /// rate even if every operation times out, up to `clients_max` in total.
+    fn pool_within(&self, clients_max: u16) -> u16 {
+        let nodes = self.nodes.max(1);
+        let per_node = (self.rate * self.clients_per_rate()).ceil() as u16;
+        (per_node.min(clients_max / nodes) * nodes).max(self.concurrency).max(1)
+    }
+
+    fn pool(&self) -> u16 {
+        self.pool_within(POOL_MAX)
+    }
+
+    /// Returns the default size of a pool of client programs.
+    pub fn program_pool(&self) -> u16 {
+        // A client that roams may have a program for each node.
+        self.pool_within(if self.roam { 0 } else { PROGRAM_POOL_MAX })
+    }
+
+    /// Returns the highest rate that `pool` clients sustain, even if every operation times out.
+    pub fn rate_sustained_by(&self, pool: u16) -> f64 {
+        let per_node = (pool / self.nodes.max(1)).max(1);
+        let rate = f64::from(per_node) / self.clients_per_rate();
+        if rate >= 1.0 { rate.floor() } else { (rate * 100.0).ceil() / 100.0 }
     }
 
     /// Generates the operations and the fault schedule for `seed`. Both start after the
@@ -130,6 +156,7 @@ impl SharedPlan {
     /// all nodes instead.
     pub fn plan_of(&self, candidate: &Candidate, seed: u64) -> Plan {
         let (operations, schedule) = self.generate(seed);
+        let operations = candidate.client_programs.into_iter().fold(operations, Script::with_pool);
         let nodes = candidate.nodes;
         // Drop the fault steps that name missing nodes, as happens with a single-node store.
         let applies = |step: &Step| Schedule::new(0, vec![step.clone()]).check(nodes).is_ok();
@@ -163,17 +190,6 @@ impl SharedPlan {
             operations: self.workload.custom().is_none().then_some(operations),
             faults: FaultPlan::Given(schedule),
         }
-    }
-
-    /// Returns the [plan](Self::plan_of) of a live run on `system`. If each client is a separate
-    /// process, the client pool is limited to `concurrency`, because hundreds of processes would
-    /// starve the store.
-    pub fn live_plan_of(&self, system: &dyn System, candidate: &Candidate, seed: u64) -> Plan {
-        let mut plan = self.plan_of(candidate, seed);
-        if system.properties().has_client_processes {
-            plan.operations = plan.operations.map(|script| script.with_pool(self.concurrency));
-        }
-        plan
     }
 
     /// Returns a short hash of all operations and faults. Equal digests mean equal inputs.
@@ -244,6 +260,18 @@ pub(super) mod tests {
     }
 
     #[test]
+    fn a_pool_of_programs_is_bounded_and_has_a_rate_that_it_sustains() {
+        for (nodes, operation_timeout_ms, rate) in
+            [(5, 1_000, 32.0), (3, 1_000, 26.0), (5, 4_000, 8.0)]
+        {
+            let shared = SharedPlan { nodes, operation_timeout_ms, ..shared_plan() };
+            let pool = shared.program_pool();
+            assert_eq!((pool, shared.rate_sustained_by(pool)), (40 / nodes * nodes, rate));
+            assert_eq!(SharedPlan { rate, ..shared }.pool(), pool);
+        }
+    }
+
+    #[test]
     fn operations_and_faults_start_after_the_warm_up() {
         let schedule = Some("at 0s kill n1; at 20s restart".parse().expect("a schedule"));
         let plan = SharedPlan { schedule, ..shared_plan() }.plan_of(&candidate(), 7);
@@ -274,7 +302,7 @@ pub(super) mod tests {
             survives_disk_loss: true,
             trusts_clocks: false,
         };
-        Candidate { profile, nodes: 5, expect: None }
+        Candidate { profile, nodes: 5, expect: None, client_programs: None }
     }
 
     #[test]

@@ -37,6 +37,8 @@ pub struct Candidate {
     pub nodes: u16,
     /// Guarantees to check instead of those that the store claims.
     pub expect: Option<Guarantees>,
+    /// The size of the client pool, if each client is a separate process.
+    pub client_programs: Option<u16>,
 }
 
 impl Candidate {
@@ -86,7 +88,8 @@ pub struct RequestStats {
     pub left_out: u64,
     /// Number of requests that got a response.
     pub answered: u64,
-    /// `answered / due`, or `None` if no request was scheduled.
+    /// The share of the sent requests that got a response. `None` if there were none, or if over 2 % of
+    /// those that were scheduled were left out.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub availability: Option<f64>,
     /// Latency of the responses, if there were any. In a simulation, it comes from a model of the
@@ -96,6 +99,16 @@ pub struct RequestStats {
 }
 
 impl RequestStats {
+    /// Returns the number of requests that were sent.
+    pub fn sent(&self) -> u64 {
+        self.due - self.left_out
+    }
+
+    /// Returns whether too many requests were left out for an availability.
+    fn lacks_clients(&self) -> bool {
+        self.due > 0 && self.availability.is_none()
+    }
+
     pub(super) fn of(load: Load) -> Self {
         RequestStats {
             due: load.due,
@@ -279,6 +292,9 @@ pub struct StoreSummary {
     /// The timeline of the first run.
     #[serde(skip)]
     pub pace: Timeline,
+    /// Number of clients in a measured run.
+    #[serde(skip)]
+    pool: u16,
     #[serde(skip)]
     measured: Vec<RunMeasures>,
     /// The results of the claimed guarantees that no run has tested.
@@ -289,7 +305,7 @@ pub struct StoreSummary {
 /// The timeline of one run, for charts.
 #[derive(Debug, Default)]
 pub struct Timeline {
-    /// For every request, its time and whether it got a response.
+    /// For every request that was sent, its time and whether it got a response.
     pub beats: Vec<(u64, bool)>,
     /// The invocation time of each stale read.
     pub stale: Vec<u64>,
@@ -332,6 +348,7 @@ impl StoreSummary {
             by_run: Vec::new(),
             behind_ns: Vec::new(),
             pace: Timeline::default(),
+            pool: 0,
             measured: Vec::new(),
             untested: Vec::new(),
         }
@@ -356,6 +373,7 @@ impl StoreSummary {
         self.lacks_cas |= has_plain_writes
             && script.operations().iter().any(|planned| &*planned.operation.f == "cas")
             && history.functions().all(|function| function != "cas");
+        self.pool = script.clients();
         if let Some(label) = plan.store_label() {
             self.label = label;
         }
@@ -442,17 +460,19 @@ impl StoreSummary {
     pub fn finished(mut self, shared: &SharedPlan) -> Self {
         self.sticky_guarantees
             .retain(|name| self.ladder.get(name).is_some_and(|it| it.status() == Status::Held));
-        // The load of a store's own workload begins with the warm-up.
-        let length = shared
-            .workload
-            .custom()
-            .map_or(shared.time_limit_s, |_| shared.run_length().as_secs_f64());
+        let length = shared.time_limit_s;
         let measured = take(&mut self.measured);
         let Totals { cost, reads, writes, age, visibility, .. } = Totals::of(&measured, length);
         self.visibility = visibility;
         (self.cost, self.reads, self.writes, self.age) = (cost, reads, writes, age);
         self.by_run = measured.chunks(1).map(|run| Totals::of(run, length)).collect();
         self.reading = Tradeoff::of(&self);
+        let Cost { before, during, after, majority, minority, .. } = &self.cost;
+        if [before, during, after, majority, minority].into_iter().any(RequestStats::lacks_clients)
+        {
+            let rate = shared.rate_sustained_by(self.pool);
+            self.warnings.push(Warning::too_few_clients(self.totals().not_sent, self.pool, rate));
+        }
         if self.reading.partition == Choice::Busy {
             self.warnings.push(Warning::unavailable_before_faults(self.own_reads.is_some()));
         }

@@ -66,10 +66,12 @@ impl Tradeoff {
         };
         let mut sides = summary.by_run.iter().map(|run| &run.cost.minority);
         let available = is_available(minority)
-            && sides.all(|side| side.due < MIN_REQUESTS || is_available(side));
+            && sides.all(|side| {
+                side.due < MIN_REQUESTS || side.availability.is_none() || is_available(side)
+            });
         let partition = match (linearizable, available) {
             _ if baseline < MIN_BASELINE_AVAILABILITY => Choice::Busy,
-            _ if minority.due < MIN_REQUESTS => Choice::Untested,
+            _ if minority.due < MIN_REQUESTS || minority.availability.is_none() => Choice::Untested,
             (Status::Unknown, _) => Choice::Untested,
             (Status::Held, true) => Choice::Both,
             (Status::Held, false) => Choice::Consistency,
@@ -127,9 +129,12 @@ fn availability_sentence(summary: &StoreSummary) -> String {
     let during = &summary.cost.during;
     match during.due {
         0 => "no fault was injected, so availability during faults is unknown.".into(),
-        due => {
-            let due = count(due as usize);
-            format!("served {} of {due} requests during faults.", percent(during))
+        _ if during.availability.is_none() => {
+            "its clients were too few to measure availability during faults.".into()
+        }
+        _ => {
+            let sent = count(during.sent() as usize);
+            format!("served {} of {sent} requests during faults.", percent(during))
         }
     }
 }
@@ -191,7 +196,7 @@ fn partition_sentence(summary: &StoreSummary) -> String {
     )
 }
 
-/// Formats availability as `99.8 %`, or `–` if there were no requests.
+/// Formats availability as `99.8 %`, or `–` if there is none.
 pub fn percent(share: &RequestStats) -> String {
     match share.availability {
         None => "–".into(),

@@ -1,6 +1,7 @@
 //! The warnings of a store's runs, and the figures of the comparison that they affect.
 
 use rashomon_harness::internal::notes::note::{Note, NoteKind};
+use rashomon_harness::internal::text::figures::{count, many};
 use rashomon_harness::results::Results;
 use serde::Serialize;
 
@@ -37,6 +38,26 @@ pub struct Warning {
 }
 
 impl Warning {
+    /// Returns the warning for a `pool` of clients that left `unsent` requests out, and sustains `rate`.
+    /// It marks no figure, because those that it affects are not shown.
+    pub(super) fn too_few_clients(unsent: u64, pool: u16, rate: f64) -> Self {
+        Warning {
+            message: format!(
+                "an availability is missing, because {} never sent by a pool of {}; use --rate {rate}, \
+                 or raise --concurrency above {pool}",
+                match unsent {
+                    1 => "1 request was".to_owned(),
+                    _ => format!("{} requests were", count(unsent as usize)),
+                },
+                many(pool.into(), "busy client"),
+            ),
+            affects: Vec::new(),
+            seeds: Vec::new(),
+            under_contention: false,
+            note: None,
+        }
+    }
+
     /// Returns the warning for a store that served under half of the requests before any fault.
     pub(super) fn unavailable_before_faults(is_own_workload: bool) -> Self {
         let advice = match is_own_workload {

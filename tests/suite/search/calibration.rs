@@ -308,7 +308,7 @@ impl Setup {
             survives_disk_loss: true,
             trusts_clocks: false,
         };
-        let candidate = Candidate { profile, nodes: NODES, expect: None };
+        let candidate = Candidate { profile, nodes: NODES, expect: None, client_programs: None };
         let plan = shared.plan_of(&candidate, shared.seed);
         let mut run = Run::new(&plan, &candidate.profile);
         run.set_progress_timeout(Duration::from_secs(10));

@@ -561,8 +561,9 @@ def request_figures(samples):
     for group in ["before faults", "during faults", "after faults", *sides]:
         name = f"During faults, {group}" if group in sides else f"Availability {group}"
         for suffix, kinds in {"": [True, False], "/reads": [True], "/writes": [False]}.items():
-            served = [op.served for op in samples[group] if op.is_read() in kinds]
-            rows[name + suffix] = share(sum(served), len(served))
+            due = [op for op in samples[group] if op.is_read() in kinds]
+            served = [op.served for op in due if op.outcome != "not sent"]
+            rows[name + suffix] = share(sum(served), len(served)) if 50 * len(served) >= 49 * len(due) else DASH
         latencies = [op.end - op.start for op in samples[group] if op.served]
         for label, percent in QUANTILES.items():
             mark = " †" if label == "maximum" else ""

@@ -11,6 +11,7 @@ use rashomon_harness::internal::client::status::StatusResult;
 use rashomon_harness::internal::client::{DatabaseApi, Endpoint, Endpoints, NodeStatus, Target};
 use rashomon_harness::internal::system::command_environment::CommandEnvironment;
 use rashomon_harness::internal::workload::Generator;
+use rashomon_harness::internal::workload::script::Script;
 use rashomon_harness::plan::{Plan, WorkloadName};
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{BoxFuture, SystemError};
@@ -23,7 +24,7 @@ use super::external::request_stats::RequestStats;
 use super::leader::LeaderCache;
 use super::{custom_faults, external, steps};
 use crate::store_file::clients::client_program::process::StartTime;
-use crate::store_file::clients::client_program::{ClientProcesses, WarmClientPool};
+use crate::store_file::clients::client_program::{ClientProcesses, ColdClient, WarmClientPool};
 use crate::store_file::clients::generator;
 use crate::store_file::clients::http_client::{Http, HttpConnection};
 use crate::store_file::clients::smoke_test_filter::SmokeTestDataFilter;
@@ -48,6 +49,8 @@ pub(crate) struct StoreFileCluster {
     next_id: Arc<AtomicU64>,
     /// Number of concurrent workload clients.
     clients: u16,
+    /// Whether those clients move between the nodes.
+    roams: bool,
     /// Client processes that were started before the workload.
     pool: WarmClientPool,
     start_time: StartTime,
@@ -90,7 +93,8 @@ impl StoreFileCluster {
             workload: plan.workload,
             endpoints: Arc::default(),
             next_id: Arc::new(AtomicU64::new(first_id)),
-            clients: plan.concurrency,
+            clients: plan.operations.as_ref().map_or(0, Script::clients).max(plan.concurrency),
+            roams: plan.roam,
             pool: WarmClientPool::default(),
             start_time: StartTime::default(),
             keys: (!file.starts_nodes()).then(OwnKeys::new),
@@ -214,10 +218,17 @@ impl StoreFileCluster {
         let Some(command) = client else { return Ok(()) };
         let serving = || endpoints.iter().filter(|endpoint| self.serves_clients(endpoint.node));
         let workers = serving().cycle().take(usize::from(self.clients));
-        let homes = workers.chain(serving()).chain(serving().take(1));
-        let start =
-            |home: &Endpoint| Ok((*home, self.start_client_processes(command, *home, endpoints)?));
-        let started = homes.map(start).collect::<Result<_, SystemError>>()?;
+        let mut started = Vec::new();
+        // The clients of the final reads follow the workers, and stay at their nodes.
+        for (number, home) in (0..).zip(workers.chain(serving()).chain(serving().take(1))) {
+            let is_roaming = self.roams && number < self.clients;
+            let others = serving().filter(|other| is_roaming && other.node != home.node);
+            started.push(ColdClient {
+                programs: self.start_client_processes(command, *home, endpoints)?,
+                home: *home,
+                others: others.copied().collect(),
+            });
+        }
         self.pool.warm_up_and_add(started).await;
         Ok(())
     }

@@ -94,6 +94,14 @@ struct Program {
 #[derive(Clone, Default)]
 pub(crate) struct WarmClientPool(Arc<Mutex<Vec<(Node, ClientProcesses)>>>);
 
+/// A client whose programs have not answered yet.
+pub(crate) struct ColdClient {
+    pub(crate) programs: ClientProcesses,
+    pub(crate) home: Endpoint,
+    /// The other nodes that the client will use, each of which may need its own program.
+    pub(crate) others: Vec<Endpoint>,
+}
+
 impl WarmClientPool {
     /// Takes from the pool the processes of one client that is assigned to the node `home`.
     pub(crate) fn take(&self, home: Node) -> Option<ClientProcesses> {
@@ -103,11 +111,13 @@ impl WarmClientPool {
     }
 
     /// Warms up each of the `started` processes, and then adds it to the pool.
-    pub(crate) async fn warm_up_and_add(&self, started: Vec<(Endpoint, ClientProcesses)>) {
+    pub(crate) async fn warm_up_and_add(&self, started: Vec<ColdClient>) {
         let mut tasks = JoinSet::new();
-        for (home, mut programs) in started {
+        for ColdClient { mut programs, home, others } in started {
             tasks.spawn(async move {
-                programs.warm_up(home).await;
+                for endpoint in std::iter::once(home).chain(others) {
+                    programs.warm_up(endpoint).await;
+                }
                 (home.node, programs)
             });
         }
