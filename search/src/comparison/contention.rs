@@ -22,12 +22,18 @@ use super::summary::Candidate;
 
 /// The length of the run, unless the comparison's time limit is shorter.
 const LENGTH: Duration = Duration::from_secs(7);
+/// The time by which one node lags behind all others, for most of the run.
+pub(super) const LAG: Duration = Duration::from_millis(100);
 /// The factors by which the rate and the number of clients exceed those of the measured run.
 const RATE_FACTOR: f64 = 5.0;
 const CLIENT_FACTOR: u16 = 2;
 /// Maximum number of operations per second, and of clients, apart from [`message_passing`].
 const RATE_MAX: f64 = 2_000.0;
 const CLIENTS_MAX: u16 = 100;
+/// The same for client programs, whatever the measured run has. Each client has a program for every node, so
+/// they are few, but still faster than a replica lags.
+const PROGRAM_RATE: f64 = 200.0;
+const PROGRAM_CLIENTS: u16 = 6;
 /// Number of keys that the random operations use. Each second has new ones.
 const KEYS: usize = 6;
 /// The probability that a client's next operation has another key. Anomalies within a session need
@@ -68,8 +74,13 @@ impl SharedPlan {
         seed: u64,
     ) -> Plan {
         let length = LENGTH.min(Duration::from_secs_f64(self.time_limit_s));
-        let clients = self.concurrency.saturating_mul(CLIENT_FACTOR).min(CLIENTS_MAX);
-        let rate = (self.rate * RATE_FACTOR).min(RATE_MAX);
+        let (clients, rate) = match candidate.client_programs {
+            Some(_) => (PROGRAM_CLIENTS, PROGRAM_RATE),
+            None => (
+                self.concurrency.saturating_mul(CLIENT_FACTOR).min(CLIENTS_MAX),
+                (self.rate * RATE_FACTOR).min(RATE_MAX),
+            ),
+        };
         let allows_faults =
             [FaultKind::Partition, FaultKind::Link].iter().any(|it| self.nemesis.0.contains(it));
         let schedule = slow_links(candidate.nodes, length)
@@ -108,7 +119,8 @@ fn slow_links(nodes: u16, length: Duration) -> Option<Schedule> {
             "at {start}ms slow n1 -> {others} by 300ms; at {start}ms slow n2 -> {others} by 60ms"
         ),
     };
-    let steps = format!("{first}; at {middle}ms heal; at {middle}ms slow rest -> n1 by 100ms");
+    let lag = LAG.as_millis();
+    let steps = format!("{first}; at {middle}ms heal; at {middle}ms slow rest -> n1 by {lag}ms");
     Some(steps.parse().expect("the schedule is well-formed"))
 }
 

@@ -8,6 +8,7 @@
 //! |---|---|
 //! | `plan` | the seeds, operations and faults that all stores share |
 //! | `contention` | a second run, with a load that provokes anomalies |
+//! | `challenge` | whether that run could have caught a lagging replica |
 //! | `anomalies` | counts of the anomalies that an application would notice |
 //! | `summary`, `totals` | the results of one store, and their figures |
 //! | `warnings` | the runs' warnings, and the figures that they affect |
@@ -19,6 +20,7 @@
 //! | `tradeoff` | the CAP and PACELC classification, and summary sentences |
 
 pub mod anomalies;
+mod challenge;
 mod contention;
 mod fault_index;
 pub mod hierarchy;

@@ -19,6 +19,7 @@ use rashomon_harness::system::Profile;
 use serde::Serialize;
 
 use super::anomalies::{AnomalyCount, Uncounted, add_anomalies};
+use super::challenge::Races;
 use super::hierarchy::Hierarchy;
 use super::measure::{Load, Measures};
 use super::measured_run::{MeasuredRun, options_of, script_of};
@@ -268,7 +269,7 @@ pub struct StoreSummary {
     /// The claimed guarantees that held for clients that stay at one node, but not in a contention run.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub sticky_guarantees: BTreeSet<String>,
-    /// Whether a contention run has tested the store while replicas lagged.
+    /// Whether a contention run has raced with lagging replicas often enough.
     #[serde(skip)]
     pub was_contended: bool,
     /// Staleness of reads.
@@ -409,7 +410,7 @@ impl StoreSummary {
         });
         self.record_verdict(results);
         self.runs.push(RunLine::of(results));
-        if let Some(Judged { results, .. }) = contention {
+        if let Some(Judged { results, history }) = contention {
             // The run only looks for violations, so it need not be conclusive.
             if results.verdict == VerdictKind::Violation && self.verdict != results.verdict {
                 (self.verdict, self.why) =
@@ -425,7 +426,8 @@ impl StoreSummary {
                     self.sticky_guarantees.insert(row.guarantee.to_string());
                 }
             }
-            self.was_contended |= has_lagged && is_decided;
+            self.was_contended |=
+                has_lagged && is_decided && Races::of(history, plan.nodes).are_enough();
             self.contention_runs.push(RunLine::of(results));
         }
     }

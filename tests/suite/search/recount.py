@@ -496,11 +496,27 @@ def check(binary, directory, plan):
     return outcomes
 
 
+def count_races(operations, nodes):
+    """Counts the prompt responses after a move to another node, by whether the client kept its key."""
+    requests = [op for op in operations if op.served and not op.final]
+    writes = [op for op in requests if op.outcome == "ok" and not op.is_read()]
+    races, latest = Counter(), {}
+    for op in requests:
+        previous, latest[op.process] = latest.get(op.process), op
+        if previous and op.f != "write" and (nodes == 1 or op.node != previous.node):
+            ends = (write.end for write in writes if write.key == op.key)
+            races[op.key == previous.key] += any(op.end - 100 * MILLISECOND < end <= previous.end for end in ends)
+    return races
+
+
 def is_contended(directory):
-    """Returns whether the contention run in `directory` was conclusive, and had one node or an effective slow link."""
+    """Returns whether the contention run in `directory` was conclusive, and raced with lagging replicas."""
     results = json.loads((directory / "results.json").read_text("utf-8"))
+    nodes = results["plan"]["nodes"]
     has_slow_link = any(fault["kind"] == "slow" and fault["took_effect"] for fault in results["coverage"]["faults"])
-    return results["verdict"] in ("valid", "violation") and (has_slow_link or results["plan"]["nodes"] == 1)
+    races = count_races(read_history(directory / "history.jsonl")[0], nodes)
+    has_raced = min(races[True], races[False]) >= 50
+    return results["verdict"] in ("valid", "violation") and (has_slow_link or nodes == 1) and has_raced
 
 
 def measure(binary, directory):
