@@ -24,7 +24,7 @@ use rashomon_report::internal::comparison::format_comparison;
 use rashomon_report::internal::comparison::page::render;
 use rashomon_report::internal::document::look::Detail;
 use rashomon_search::comparison::Comparison;
-use rashomon_search::comparison::measured_run::MeasuredRun;
+use rashomon_search::comparison::measured_run::{Challenges, MeasuredRun};
 use rashomon_search::comparison::plan::{Mode, SharedPlan};
 use rashomon_search::comparison::summary::{Candidate, StoreSummary};
 use rashomon_simulator::internal::scenario::tuning::Tuning;
@@ -38,7 +38,9 @@ use super::shared::system::{SelectedStore, enter_sandbox};
 use super::{
     fail, is_quiet, look, plain_look, print, print_error, print_results, verbosity, write_stderr,
 };
-use crate::compare::{CONTENTION_SUFFIX, DATA_FILE, FurtherRuns, PAGE_FILE, simulate_all};
+use crate::compare::{
+    CONTENTION_SUFFIX, DATA_FILE, DELETION_SUFFIX, FurtherRuns, PAGE_FILE, simulate_all,
+};
 use crate::exit::Exit;
 
 /// Compare the consistency, availability and latency of stores
@@ -79,8 +81,9 @@ struct Resolved {
     capabilities: Vec<Capabilities>,
     /// The value of `--schedule`.
     schedule: Option<Schedule>,
-    /// Whether each run is followed by a contention run, which has its own operations and faults.
-    has_contention: bool,
+    /// Whether each run is followed by a contention run and a run with deletes, which have their own
+    /// operations and faults.
+    has_challenges: bool,
 }
 
 pub(super) fn run(arguments: &CompareArguments) -> Exit {
@@ -213,7 +216,7 @@ fn resolve_arguments(arguments: &CompareArguments) -> anyhow::Result<Resolved> {
     Capabilities::check_together(&capabilities)?;
     let workload = common_workload(options.plan.workload.first(), &stores, &candidates)?;
     let schedule = options.plan.schedule.take().map(|steps| steps.for_all_stores()).transpose()?;
-    let has_contention = schedule.is_none() && workload.is_default();
+    let has_challenges = schedule.is_none() && workload.is_default();
     options.plan.workload.resize(1, workload.name.to_owned());
     let time = *options.plan.time_limit.get_or_insert(DEFAULT_TIME_LIMIT);
     let request = options.request(&stores[0])?;
@@ -290,11 +293,11 @@ fn resolve_arguments(arguments: &CompareArguments) -> anyhow::Result<Resolved> {
             "a run of a comparison has at most {OPERATIONS_MAX} operations; lower --rate or --time-limit"
         );
     }
-    Ok(Resolved { shared, stores, candidates, capabilities, schedule, has_contention })
+    Ok(Resolved { shared, stores, candidates, capabilities, schedule, has_challenges })
 }
 
 fn run_comparison(arguments: &CompareArguments, resolved: &Resolved) -> anyhow::Result<Exit> {
-    let (options, Resolved { shared, candidates, has_contention, .. }) =
+    let (options, Resolved { shared, candidates, has_challenges, .. }) =
         (&arguments.options, resolved);
     heal::clean_up_earlier_runs(&arguments.out);
     let name = format!("compare-{}", shared.seed);
@@ -307,7 +310,8 @@ fn run_comparison(arguments: &CompareArguments, resolved: &Resolved) -> anyhow::
     let mut missing_contention = Vec::new();
     let (summaries, mut exit) = match mode {
         Mode::Sim => {
-            let further = FurtherRuns { contention: *has_contention, probe: true };
+            let further =
+                FurtherRuns { contention: *has_challenges, deletion: *has_challenges, probe: true };
             let simulated = simulate_all(shared, candidates, Some(place), further, Tuning::Default);
             let (summaries, unsaved) = simulated?;
             unsaved.iter().for_each(|error| print_error(&**error, None));
@@ -351,23 +355,32 @@ fn run_comparison(arguments: &CompareArguments, resolved: &Resolved) -> anyhow::
 
 /// Runs every store on real processes, one after the other. Returns their summaries and the worst
 /// exit code of any run. A store that fails does not stop the others. A signal ends the current
-/// run, and the runs recorded up to then are compared. Adds each store that lacks a whole contention
-/// run to `missing_contention`.
+/// run, and the runs recorded up to then are compared. Adds each store that lacks one of its
+/// further runs to `missing_contention`.
 fn run_on_real_processes(
     options: &RunOptions,
-    Resolved { shared, stores, candidates, capabilities, has_contention, .. }: &Resolved,
+    Resolved { shared, stores, candidates, capabilities, has_challenges, .. }: &Resolved,
     place: &Path,
     missing_contention: &mut Vec<String>,
 ) -> anyhow::Result<(Vec<StoreSummary>, Exit)> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     let (signals, stop) = runtime.block_on(async { Signals::listen() });
     let (mut summaries, mut worst) = (Vec::new(), Exit::Valid);
-    let planned = shared.runs * stores.len() as u64 * (1 + u64::from(*has_contention));
-    let progress = RunCounter::begin(planned, place);
+    let deletion_plan = |index: usize, seed: u64| {
+        let system = &stores[index].0;
+        let plan = shared.deletion_plan_of(&candidates[index], &capabilities[index], seed)?;
+        let can_delete = !system.properties().unsuited_to_hunts.contains(&plan.workload.name)
+            && system.permits(plan.workload).is_ok();
+        (*has_challenges && can_delete).then_some(plan)
+    };
+    let deletion_runs =
+        (0..stores.len()).filter_map(|index| deletion_plan(index, shared.seed)).count();
+    let runs_per_seed = stores.len() * (1 + usize::from(*has_challenges)) + deletion_runs;
+    let progress = RunCounter::begin(shared.runs * runs_per_seed as u64, place);
     let names = RunDir::distinct_names(candidates.iter().map(|candidate| &*candidate.profile.name));
-    for (((store, candidate), capabilities), name) in
-        stores.iter().zip(candidates).zip(capabilities).zip(names)
-    {
+    for (index, name) in names.into_iter().enumerate() {
+        let (store, candidate, capabilities) =
+            (&stores[index], &candidates[index], &capabilities[index]);
         let mut summary = StoreSummary::new(candidate, shared.workload);
         for seed in shared.seeds().take_while(|_| !*stop.borrow()) {
             let name = if shared.runs == 1 { name.clone() } else { format!("{name}-{seed}") };
@@ -380,7 +393,11 @@ fn run_on_real_processes(
                     .recovery_timeout(options.plan.recovery.timeout)
                     .with_probe(suffix.is_empty())
                     .waive(capabilities.comparison_waiver(&plan));
-                let load = if suffix.is_empty() { "" } else { " under contention" };
+                let load = match suffix {
+                    CONTENTION_SUFFIX => " under contention",
+                    DELETION_SUFFIX => " with deletes",
+                    _ => "",
+                };
                 progress.on_run_started(format!("{}{load}, seed {seed}", as_given(&plan.store)));
                 let is_narrated = verbosity() == Detail::Verbose;
                 runtime.block_on(run_and_save(runner, &plan, &directory, &signals, is_narrated))
@@ -392,18 +409,29 @@ fn run_on_real_processes(
             if is_quiet() {
                 print_new_warnings(&finished.judged.results, false);
             }
-            let mut contention = None;
-            if *has_contention && finished.failure.is_none() && !*stop.borrow() {
-                let plan = shared.contention_plan_of(candidate, capabilities, seed);
-                let (finished, exit) = run(plan, CONTENTION_SUFFIX);
+            let deletion = deletion_plan(index, seed);
+            let planned_runs = usize::from(*has_challenges) + usize::from(deletion.is_some());
+            let mut challenge = |plan: Plan, suffix: &str| {
+                if finished.failure.is_some() || *stop.borrow() {
+                    return None;
+                }
+                let (finished, exit) = run(plan, suffix);
+                // The summary decides whether an undecided run counts.
                 worst = if exit == Exit::Unknown { worst } else { worst.worst(exit) };
-                contention = finished.map(|it| it.judged);
-            }
-            let is_cut = contention.is_none() || *stop.borrow();
-            if *has_contention && is_cut && !missing_contention.contains(&summary.name) {
+                finished.map(|it| it.judged)
+            };
+            let contention =
+                has_challenges.then(|| shared.contention_plan_of(candidate, capabilities, seed));
+            let challenges = Challenges {
+                contention: contention.and_then(|plan| challenge(plan, CONTENTION_SUFFIX)),
+                deletion: deletion.and_then(|plan| challenge(plan, DELETION_SUFFIX)),
+            };
+            let finished_runs = challenges.contention.iter().chain(&challenges.deletion).count();
+            let is_cut = finished_runs < planned_runs || *has_challenges && *stop.borrow();
+            if is_cut && !missing_contention.contains(&summary.name) {
                 missing_contention.push(summary.name.clone());
             }
-            summary.add_with_contention(MeasuredRun::new(finished.judged), contention.as_ref());
+            summary.add_with_challenges(MeasuredRun::new(finished.judged), &challenges);
             summary.add_probe(finished.probe.as_ref());
         }
         if !summary.runs.is_empty() {

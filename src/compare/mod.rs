@@ -9,10 +9,9 @@ use std::{fs, thread};
 use anyhow::anyhow;
 use rashomon_harness::internal::coordinator::probe::log::ProbeLog;
 use rashomon_harness::internal::planning::capabilities::Capabilities;
-use rashomon_harness::judge::Judged;
 use rashomon_harness::plan::Plan;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_search::comparison::measured_run::MeasuredRun;
+use rashomon_search::comparison::measured_run::{Challenges, MeasuredRun};
 use rashomon_search::comparison::plan::SharedPlan;
 use rashomon_search::comparison::summary::{Candidate, StoreSummary};
 use rashomon_search::pool;
@@ -26,18 +25,21 @@ pub(crate) const DATA_FILE: &str = "comparison.json";
 pub(crate) const PAGE_FILE: &str = "comparison.html";
 /// The end of the name of a contention run's directory.
 pub(crate) const CONTENTION_SUFFIX: &str = "-contention";
+/// The same for a run with deletes.
+pub(crate) const DELETION_SUFFIX: &str = "-deletes";
 
 /// The runs that a simulated comparison makes for each seed, besides the measured one.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct FurtherRuns {
     pub(crate) contention: bool,
+    pub(crate) deletion: bool,
     pub(crate) probe: bool,
 }
 
 /// The runs of one seed, and the errors from saving them.
 struct SeedRuns {
     measured: MeasuredRun,
-    contention: Option<Judged>,
+    challenges: Challenges,
     probe: Option<ProbeLog>,
     unsaved: Vec<anyhow::Error>,
 }
@@ -77,18 +79,24 @@ pub(crate) fn simulate_all(
             let measured = MeasuredRun::new(simulate(plan, "")?);
             let contention =
                 further.contention.then(|| shared.contention_plan_of(candidate, &store, seed));
-            let contention =
-                contention.map(|plan| simulate(&plan, CONTENTION_SUFFIX)).transpose()?;
+            let deletion =
+                shared.deletion_plan_of(candidate, &store, seed).filter(|_| further.deletion);
+            let challenges = Challenges {
+                contention: contention
+                    .map(|plan| simulate(&plan, CONTENTION_SUFFIX))
+                    .transpose()?,
+                deletion: deletion.map(|plan| simulate(&plan, DELETION_SUFFIX)).transpose()?,
+            };
             let probe = if further.probe { probe_plan(plan, tuning)? } else { None };
             if let Some((log, directory)) = probe.as_ref().zip(directory("")) {
                 unsaved.extend(log.write(&RunDir::open(directory)).err().map(anyhow::Error::from));
             }
-            Ok(SeedRuns { measured, contention, probe, unsaved })
+            Ok(SeedRuns { measured, challenges, probe, unsaved })
         };
         let mut summary = StoreSummary::new(candidate, shared.workload);
         let add = |result: anyhow::Result<SeedRuns>| match result {
             Ok(runs) => {
-                summary.add_with_contention(runs.measured, runs.contention.as_ref());
+                summary.add_with_challenges(runs.measured, &runs.challenges);
                 summary.add_probe(runs.probe.as_ref());
                 unsaved.extend(runs.unsaved);
                 ControlFlow::Continue(())

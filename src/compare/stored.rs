@@ -16,7 +16,7 @@ use rashomon_harness::judge::Judged;
 use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_search::comparison::Comparison;
-use rashomon_search::comparison::measured_run::MeasuredRun;
+use rashomon_search::comparison::measured_run::{Challenges, MeasuredRun};
 use rashomon_search::comparison::plan::{Mode, SharedPlan};
 use rashomon_search::comparison::summary::{Candidate, StoreSummary};
 use rashomon_simulator::Simulated;
@@ -56,6 +56,8 @@ struct StoredSummary {
     runs: Vec<StoredRun>,
     #[serde(default)]
     contention_runs: Vec<StoredRun>,
+    #[serde(default)]
+    deletion_runs: Vec<StoredRun>,
     visibility: Option<IgnoredAny>,
 }
 
@@ -143,13 +145,18 @@ impl StoredComparison {
         }
         let further = FurtherRuns {
             contention: self.standings.iter().any(|store| !store.contention_runs.is_empty()),
+            deletion: self.standings.iter().any(|store| !store.deletion_runs.is_empty()),
             probe: self.standings.iter().any(|store| store.visibility.is_some()),
         };
         let tuning = if self.has_random_settings { Tuning::Unmarked } else { Tuning::Default };
         let simulated = simulate_all(&self.plan, &candidates, None, further, tuning);
         let (mut summaries, _) = simulated?;
         for (summary, stored) in summaries.iter_mut().zip(&self.standings) {
-            let lines = summary.runs.iter_mut().chain(&mut summary.contention_runs);
+            let lines = summary
+                .runs
+                .iter_mut()
+                .chain(&mut summary.contention_runs)
+                .chain(&mut summary.deletion_runs);
             for (line, run) in lines.zip(stored.all_runs()) {
                 line.directory = run.directory_in(place);
             }
@@ -160,7 +167,7 @@ impl StoredComparison {
 
 impl StoredSummary {
     fn all_runs(&self) -> impl Iterator<Item = &StoredRun> {
-        self.runs.iter().chain(&self.contention_runs)
+        self.runs.iter().chain(&self.contention_runs).chain(&self.deletion_runs)
     }
 
     fn load(&self, shared: &SharedPlan, place: &Path) -> anyhow::Result<StoreSummary> {
@@ -174,15 +181,21 @@ impl StoredSummary {
         for run in &self.runs {
             let mut judged = run.load(&self.name, place)?;
             judged.results.plan.workload = workload;
-            let contention = self.contention_runs.iter().find(|other| other.seed == run.seed);
-            let contention = contention.map(|run| run.load(&self.name, place)).transpose()?;
+            let load_same_seed = |others: &[StoredRun]| {
+                let other = others.iter().find(|other| other.seed == run.seed);
+                other.map(|other| other.load(&self.name, place)).transpose()
+            };
+            let challenges = Challenges {
+                contention: load_same_seed(&self.contention_runs)?,
+                deletion: load_same_seed(&self.deletion_runs)?,
+            };
             let summary = summary.get_or_insert_with(|| {
                 let guarantees =
                     self.guarantees.as_ref().unwrap_or(&judged.results.plan.guarantees);
                 StoreSummary::named(&self.name, self.nodes, guarantees.clone(), workload)
             });
             let probe = ProbeLog::read(&RunDir::open(&judged.results.run))?;
-            summary.add_with_contention(MeasuredRun::new(judged), contention.as_ref());
+            summary.add_with_challenges(MeasuredRun::new(judged), &challenges);
             summary.add_probe(probe.as_ref());
         }
         Ok(summary.with_context(|| format!("{} has no runs", self.name))?.finished(shared))

@@ -20,7 +20,7 @@ use rashomon_harness::judge::Judged;
 use rashomon_harness::results::Results;
 use serde::{Deserialize, Serialize};
 
-use super::measured_run::options_of;
+use super::measured_run::{Challenges, options_of};
 
 /// The doubt about a guarantee whose check gave no reason.
 const UNDECIDED: &str = "the check was undecided";
@@ -180,15 +180,13 @@ impl Hierarchy {
     }
 
     /// Adds the results of one run to the counts of every guarantee. A guarantee that the
-    /// `contention` run of the same seed violated counts as violated, unless that run was exempt from
-    /// the claim.
-    pub(super) fn add_with_contention(&mut self, measured: &Judged, contention: Option<&Judged>) {
-        let results = contention.map(|run| &run.results);
-        self.add_results(&measured.results, results, &vacuous_guarantees(measured));
-    }
-
-    /// `vacuous` has the guarantees that linearizability implies, but that the run did not exercise.
-    fn add_results(&mut self, results: &Results, contention: Option<&Results>, vacuous: &[&str]) {
+    /// `challenges` of the same seed violated counts as violated, unless they were exempt from the claim.
+    pub(super) fn add(&mut self, measured: &Judged, challenges: &Challenges) {
+        let results = &measured.results;
+        let contention = challenges.contention.as_ref().map(|run| &run.results);
+        let deletion = challenges.deletion.as_ref().map(|run| &run.results);
+        // Linearizability implies these, but the run did not exercise them.
+        let vacuous = vacuous_guarantees(measured);
         if self.0.is_empty() {
             let entry = |row: &Row| GuaranteeSummary::new(row.guarantee.clone(), row.given);
             self.0 = results.guarantees.iter().map(entry).collect();
@@ -206,8 +204,16 @@ impl Hierarchy {
             let claims =
                 |it: &Results| it.plan.guarantees.others.iter().any(|it| it.as_str() == name);
             let contention = contention.filter(|it| claims(it) == claims(results));
-            let results =
-                [results].into_iter().chain(contention).find(violation_in).unwrap_or(results);
+            let deletion = deletion.filter(|it| claims(it) && !it.untested);
+            // The run with deletes decides what only it has tested, and what it leaves in doubt.
+            let decides = |it: &&Results| {
+                let is_in_doubt =
+                    |row: &Row| row.guarantee == name && row.verdict == Status::Unknown;
+                name == Guarantee::NoResurrection.as_str() || it.guarantees.iter().any(is_in_doubt)
+            };
+            let violating =
+                [results].into_iter().chain(contention).chain(deletion).find(violation_in);
+            let results = violating.or(deletion.filter(decides)).unwrap_or(results);
             let row = results.guarantees.iter().find(|row| row.guarantee == name);
             match row {
                 // A run that tested too little is no evidence that a guarantee holds.

@@ -19,6 +19,15 @@ pub struct MeasuredRun {
     pub measures: Measures,
 }
 
+/// The runs of a measured run's seed that only look for violations.
+#[derive(Debug, Default)]
+pub struct Challenges {
+    /// The contention run, if there was one.
+    pub contention: Option<Judged>,
+    /// The run with deletes, if there was one.
+    pub deletion: Option<Judged>,
+}
+
 impl MeasuredRun {
     /// Measures a run that has been checked.
     pub fn new(judged: Judged) -> Self {

@@ -9,6 +9,7 @@
 //! | `plan` | the seeds, operations and faults that all stores share |
 //! | `contention` | a second run, with a load that provokes anomalies |
 //! | `challenge` | whether that run could have caught a lagging replica |
+//! | `deletion` | a third run, with deletes |
 //! | `anomalies` | counts of the anomalies that an application would notice |
 //! | `summary`, `totals` | the results of one store, and their figures |
 //! | `warnings` | the runs' warnings, and the figures that they affect |
@@ -22,6 +23,7 @@
 pub mod anomalies;
 mod challenge;
 mod contention;
+mod deletion;
 mod fault_index;
 pub mod hierarchy;
 mod measure;
@@ -60,7 +62,7 @@ pub struct Comparison {
     /// The stores that were to be compared, but have no results.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub missing_stores: Vec<String>,
-    /// The stores whose contention run was stopped, or ended without a verdict.
+    /// The stores whose contention run or run with deletes was stopped, or ended without a verdict.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub missing_contention: Vec<String>,
     /// The results of each store, in command-line order.
@@ -120,7 +122,7 @@ impl Comparison {
             }
         }
         for store in &self.missing_contention {
-            gaps.push(format!("{store} lacks a contention run"));
+            gaps.push(format!("{store} lacks its contention run or its run with deletes"));
         }
         (!gaps.is_empty()).then(|| format!("the comparison is unfinished: {}", gaps.join(", ")))
     }

@@ -22,7 +22,7 @@ use super::anomalies::{AnomalyCount, Uncounted, add_anomalies};
 use super::challenge::Races;
 use super::hierarchy::Hierarchy;
 use super::measure::{Load, Measures};
-use super::measured_run::{MeasuredRun, options_of, script_of};
+use super::measured_run::{Challenges, MeasuredRun, options_of, script_of};
 use super::plan::SharedPlan;
 use super::totals::{RunMeasures, Totals};
 use super::tradeoff::{Choice, Tradeoff};
@@ -266,6 +266,9 @@ pub struct StoreSummary {
     /// The verdict of each contention run.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub contention_runs: Vec<RunLine>,
+    /// The verdict of each run with deletes.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub deletion_runs: Vec<RunLine>,
     /// The claimed guarantees that held for clients that stay at one node, but not in a contention run.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub sticky_guarantees: BTreeSet<String>,
@@ -339,6 +342,7 @@ impl StoreSummary {
             uncounted: Vec::new(),
             warnings: Vec::new(),
             contention_runs: Vec::new(),
+            deletion_runs: Vec::new(),
             sticky_guarantees: BTreeSet::new(),
             was_contended: false,
             age: Staleness::default(),
@@ -357,15 +361,16 @@ impl StoreSummary {
 
     /// Adds the verdict and measurements of one run.
     pub fn add(&mut self, run: MeasuredRun) {
-        self.add_with_contention(run, None);
+        self.add_with_challenges(run, &Challenges::default());
     }
 
-    /// Like [`Self::add`], with the violations of the same seed's `contention` run.
-    pub fn add_with_contention(&mut self, run: MeasuredRun, contention: Option<&Judged>) {
+    /// Like [`Self::add`], with the violations of the same seed's `challenges`.
+    pub fn add_with_challenges(&mut self, run: MeasuredRun, challenges: &Challenges) {
+        let contention = challenges.contention.as_ref();
         let MeasuredRun { judged, mut measures } = run;
         let Judged { results, history } = &judged;
         let (plan, script) = (&results.plan, script_of(&results.plan));
-        self.ladder.add_with_contention(&judged, contention);
+        self.ladder.add(&judged, challenges);
         let runs: Vec<&Judged> = contention.into_iter().chain([&judged]).collect();
         add_anomalies(&mut self.anomalies, &mut self.uncounted, &runs);
         add_warnings(&mut self.warnings, results, contention.map(|run| &run.results));
@@ -410,26 +415,56 @@ impl StoreSummary {
         });
         self.record_verdict(results);
         self.runs.push(RunLine::of(results));
-        if let Some(Judged { results, history }) = contention {
-            // The run only looks for violations, so it need not be conclusive.
-            if results.verdict == VerdictKind::Violation && self.verdict != results.verdict {
-                (self.verdict, self.why) =
-                    (results.verdict, format!("under contention, {}", results.why));
-            }
-            let has_lagged =
-                plan.nodes == 1 || results.coverage.faults.iter().any(|it| it.took_effect);
-            let mut is_decided = !results.untested;
-            for row in &results.guarantees {
-                let entry = self.ladder.get(&row.guarantee).filter(|it| it.violated == 0);
-                is_decided &= entry.is_none() || row.verdict != Status::Unknown;
-                if entry.is_some() && row.verdict == Status::Violated {
-                    self.sticky_guarantees.insert(row.guarantee.to_string());
-                }
-            }
-            self.was_contended |=
-                has_lagged && is_decided && Races::of(history, plan.nodes).are_enough();
-            self.contention_runs.push(RunLine::of(results));
+        if let Some(run) = contention {
+            self.add_contention_run(run);
         }
+        if let Some(run) = &challenges.deletion {
+            self.add_deletion_run(&run.results);
+        }
+    }
+
+    fn add_contention_run(&mut self, Judged { results, history }: &Judged) {
+        // The run only looks for violations, so it need not be conclusive.
+        if results.verdict == VerdictKind::Violation && self.verdict != results.verdict {
+            (self.verdict, self.why) =
+                (results.verdict, format!("under contention, {}", results.why));
+        }
+        let has_lagged =
+            results.plan.nodes == 1 || results.coverage.faults.iter().any(|it| it.took_effect);
+        let mut is_decided = !results.untested;
+        for row in &results.guarantees {
+            let entry = self.ladder.get(&row.guarantee).filter(|it| it.violated == 0);
+            is_decided &= entry.is_none() || row.verdict != Status::Unknown;
+            if entry.is_some() && row.verdict == Status::Violated {
+                self.sticky_guarantees.insert(row.guarantee.to_string());
+            }
+        }
+        self.was_contended |=
+            has_lagged && is_decided && Races::of(history, results.plan.nodes).are_enough();
+        self.contention_runs.push(RunLine::of(results));
+    }
+
+    fn add_deletion_run(&mut self, results: &Results) {
+        // Replicas that still differ may leave the run undecided, which must not pass.
+        if !results.untested && self.verdict.worst(results.verdict) != self.verdict {
+            self.verdict = results.verdict;
+            self.why = format!("with deletes, {}", results.why);
+        }
+        let is_tested =
+            |name: &str| self.ladder.get(name).is_some_and(|entry| !entry.is_untested());
+        self.untested.retain(|row| !is_tested(&row.guarantee));
+        self.deletion_runs.push(RunLine::of(results));
+    }
+
+    /// Returns each run, with the words that tell it from the measured run of its seed.
+    pub fn all_runs(&self) -> impl Iterator<Item = (&RunLine, &'static str)> {
+        [
+            (&self.runs, ""),
+            (&self.contention_runs, " under contention"),
+            (&self.deletion_runs, " with deletes"),
+        ]
+        .into_iter()
+        .flat_map(|(runs, kind)| runs.iter().map(move |run| (run, kind)))
     }
 
     /// Adds what the probe saw for the seed of the run that was added last.

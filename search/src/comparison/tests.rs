@@ -12,7 +12,7 @@ use rashomon_harness::judge::Judged;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_nemesis::FaultKinds;
 
-use super::measured_run::MeasuredRun;
+use super::measured_run::{Challenges, MeasuredRun};
 use super::plan::SharedPlan;
 use super::plan::tests::{candidate, shared_plan};
 use super::summary::{RequestStats, StoreSummary};
@@ -96,7 +96,10 @@ fn a_stored_delay_becomes_a_warning_beside_the_figures_and_changes_no_verdict() 
         let text = format!("a client crashed ({seed} times): exit code 1");
         contention.results.notes.push(Note::setup("a client crashed", text));
         let measured = MeasuredRun::new(delayed_run(seed, delay_ns));
-        summary.add_with_contention(measured, Some(&contention));
+        summary.add_with_challenges(
+            measured,
+            &Challenges { contention: Some(contention), deletion: None },
+        );
     }
     let [crash, delay] = &summary.warnings[..] else { panic!("{:?}", summary.warnings) };
     assert_eq!((&crash.seeds[..], crash.under_contention), (&[1, 2, 3][..], true));

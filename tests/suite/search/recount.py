@@ -540,6 +540,11 @@ def measure(binary, directory):
             samples[name] += contended[name]
         for name, outcome in contended["outcomes"][0].items():
             outcomes[name] = min(outcomes[name], outcome, key=OUTCOMES.index)
+    if (deletes := Path(f"{directory}-deletes")).exists():
+        own_plan = (deletes / "plan.toml").read_text("utf-8")
+        with_deletes = check(binary, deletes, own_plan)
+        for name in claims_of(own_plan):
+            outcomes[name] = min(outcomes[name], with_deletes[name], key=OUTCOMES.index)
     samples["outcomes"] = [outcomes]
     return samples
 
@@ -824,7 +829,7 @@ def main(binary, output, *directories):
     runs, plans = defaultdict(list), {}
     paths = [path for directory in directories for path in Path(directory).glob("*/plan.toml")]
     for path in sorted(paths, key=lambda path: setting(path.read_text("utf-8"), "seed")):
-        if not path.parent.name.endswith("-contention"):
+        if not path.parent.name.endswith(("-contention", "-deletes")):
             plan = path.read_text("utf-8")
             store = text_setting(plan, "store")
             plans[store] = plan

@@ -13,7 +13,7 @@ use rashomon_harness::internal::text::figures::many;
 use rashomon_search::comparison::Comparison;
 use rashomon_search::comparison::anomalies::AnomalyCount;
 use rashomon_search::comparison::hierarchy::Example;
-use rashomon_search::comparison::summary::StoreSummary;
+use rashomon_search::comparison::summary::{RunLine, StoreSummary};
 
 use crate::comparison::{
     comparison_title, describe_shared_inputs, faultless_note, format_settings, headline,
@@ -141,11 +141,9 @@ fn example_section(id: &str, title: String, example: &Example) -> Block {
 fn runs_section(comparison: &Comparison, place: &Path) -> Block {
     let mut table = Table::new(["Run", "Verdict", "Reason"].map(Column::new));
     for store in &comparison.standings {
-        let contention = store.contention_runs.iter().map(|run| (run, " under contention"));
-        let runs = store.runs.iter().map(|run| (run, "")).chain(contention);
-        for (run, kind) in
-            runs.filter(|(run, _)| run.directory.is_some() || run.verdict != VerdictKind::Valid)
-        {
+        let is_listed =
+            |run: &RunLine| run.directory.is_some() || run.verdict != VerdictKind::Valid;
+        for (run, kind) in store.all_runs().filter(|(run, _)| is_listed(run)) {
             let name = format!("{}{kind}, seed {}", store.label, run.seed);
             let name = match run.directory.as_deref().and_then(|path| path.strip_prefix(place).ok())
             {

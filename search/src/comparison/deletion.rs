@@ -1,0 +1,54 @@
+//! The run with deletes, which tests a claim that no other run of a comparison can.
+//!
+//! Replicas that agree on every write may still disagree on a delete that raced with one, so a node is
+//! cut off, and its clients go on.
+
+use std::time::Duration;
+
+use rashomon_checker::consistency::Guarantee;
+use rashomon_checker::verdict::Guarantees;
+use rashomon_harness::internal::planning::capabilities::Capabilities;
+use rashomon_harness::plan::{Plan, WorkloadName};
+use rashomon_nemesis::{FaultKind, Schedule};
+
+use super::plan::SharedPlan;
+use super::summary::Candidate;
+
+/// The length of the run, unless the comparison's time limit is shorter.
+const LENGTH: Duration = Duration::from_secs(5);
+
+impl SharedPlan {
+    /// Returns the plan of a run of `candidate` with deletes, if it claims `no-resurrection`.
+    pub fn deletion_plan_of(
+        &self,
+        candidate: &Candidate,
+        store: &Capabilities,
+        seed: u64,
+    ) -> Option<Plan> {
+        let claimed = candidate.guarantees();
+        let workload = WorkloadName::all().find(|workload| workload.name == "delete")?;
+        if !claimed.others.contains(&Guarantee::NoResurrection)
+            || candidate.profile.check_workload(workload).is_err()
+        {
+            return None;
+        }
+        let mut eventual = Guarantees { clocks: claimed.clocks, ..Guarantees::eventual() };
+        eventual.others.retain(|guarantee| claimed.others.contains(guarantee));
+
+        let length = LENGTH.min(Duration::from_secs_f64(self.time_limit_s));
+        let (start, end) = ((length / 5).as_millis(), (length * 4 / 5).as_millis());
+        let cut: Schedule = format!("at {start}ms cut n1 | rest; at {end}ms heal")
+            .parse()
+            .expect("the schedule is well-formed");
+        let can_cut = candidate.nodes > 1
+            && self.nemesis.0.contains(&FaultKind::Partition)
+            && store.check_faults(&cut).is_ok();
+        let shared = SharedPlan {
+            workload,
+            schedule: Some(if can_cut { cut } else { Schedule::new(0, Vec::new()) }),
+            time_limit_s: length.as_secs_f64(),
+            ..self.clone()
+        };
+        Some(shared.plan_of(&Candidate { expect: Some(eventual), ..candidate.clone() }, seed))
+    }
+}
