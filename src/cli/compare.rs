@@ -20,15 +20,18 @@ use rashomon_harness::plan::{Plan, WorkloadName};
 use rashomon_harness::run::Runner;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_nemesis::{FaultKind, FaultKinds, FaultPlan, Schedule};
-use rashomon_report::internal::comparison::format_comparison;
 use rashomon_report::internal::comparison::page::render;
+use rashomon_report::internal::comparison::{format_comparison, markdown, verdicts};
 use rashomon_report::internal::document::look::Detail;
 use rashomon_search::comparison::Comparison;
 use rashomon_search::comparison::measured_run::{Challenges, MeasuredRun};
 use rashomon_search::comparison::plan::{Mode, SharedPlan};
-use rashomon_search::comparison::summary::{Candidate, StoreSummary};
+use rashomon_search::comparison::summary::{Candidate, RunLine, StoreSummary};
+use rashomon_search::triage::evidence::Line;
+use rashomon_search::triage::record::{Cell, Record};
 use rashomon_simulator::internal::scenario::tuning::Tuning;
 
+use super::campaign::write_junit;
 use super::run_options::RunOptions;
 use super::setup::heal;
 use super::shared::live_run::{print_new_warnings, run_and_save};
@@ -70,6 +73,12 @@ pub(super) struct CompareArguments {
     /// Print the comparison as JSON on standard output
     #[arg(long, help_heading = "Output")]
     json: bool,
+    /// Print the comparison as Markdown on standard output
+    #[arg(long, conflicts_with = "json", help_heading = "Output")]
+    markdown: bool,
+    /// Write a JUnit XML report with a test case for each run
+    #[arg(long, value_name = "FILE", help_heading = "Output")]
+    junit: Option<PathBuf>,
 }
 
 /// What a comparison runs.
@@ -331,8 +340,8 @@ fn run_comparison(arguments: &CompareArguments, resolved: &Resolved) -> anyhow::
         }
     }
     let (data, page) = (place.join(DATA_FILE), place.join(PAGE_FILE));
-    // With `--json`, the text goes to standard error, which may not be a terminal.
-    let look = if arguments.json { plain_look() } else { look() };
+    // With `--json` or `--markdown`, the text goes to standard error, which may not be a terminal.
+    let look = if arguments.json || arguments.markdown { plain_look() } else { look() };
     let mut text = format_comparison(&comparison, &look);
     let saved = text_file::replace(&data, Versioned::new(&comparison).to_pretty_json())
         .and_then(|()| text_file::replace(&page, render(&comparison, place)));
@@ -347,10 +356,39 @@ fn run_comparison(arguments: &CompareArguments, resolved: &Resolved) -> anyhow::
     if arguments.json {
         write_stderr(text);
         print_results(&comparison);
+    } else if arguments.markdown {
+        write_stderr(text);
+        print(markdown(&comparison));
     } else {
         print(text);
     }
-    Ok(exit.worst(comparison.verdict().into()))
+    let written = write_comparison_junit(arguments.junit.as_deref(), &comparison);
+    Ok(exit.worst(comparison.verdict().into()).worst(written))
+}
+
+/// Writes the runs of `comparison` as JUnit XML to `path`, if given.
+fn write_comparison_junit(path: Option<&Path>, comparison: &Comparison) -> Exit {
+    let plan = &comparison.plan;
+    let mut lines: Vec<Line> = Vec::new();
+    for store in &comparison.standings {
+        // A further run that is undecided may not count against its store.
+        let counts = |run: &RunLine| store.verdict.worst(run.verdict) == store.verdict;
+        for (run, kind) in store.all_runs().filter(|(run, _)| counts(run)) {
+            let cell = Cell {
+                store: store.label.clone(),
+                bug: None,
+                workload: format!("{}{kind}", plan.workload),
+                faults: plan
+                    .schedule
+                    .as_ref()
+                    .map_or(plan.nemesis.to_string(), |_| "schedule".into()),
+            };
+            let (why, command) = (run.why.clone(), comparison.reproduce.clone());
+            lines.push(Record::new(&cell, run.seed, run.verdict.into(), why, command).into());
+        }
+    }
+    let reasons = Vec::from_iter(verdicts(comparison).into_iter().map(|(_, why)| why));
+    write_junit(path, &Vec::from_iter(&lines), comparison.verdict().into(), &reasons.join("; "))
 }
 
 /// Runs every store on real processes, one after the other. Returns their summaries and the worst

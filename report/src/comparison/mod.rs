@@ -1,4 +1,4 @@
-//! Formats a comparison for the terminal: a one-screen summary, and details for `--verbose`.
+//! Formats a comparison as text: a one-screen summary, details for `--verbose`, and Markdown.
 
 mod details;
 pub(crate) mod figure;
@@ -19,8 +19,12 @@ use rashomon_search::comparison::tradeoff::Choice;
 use rashomon_search::comparison::warnings::{Figures, Warning};
 
 use crate::document::look::{Detail, Ink, Look};
+use crate::document::markdown::to_markdown;
 use crate::document::styled::Styled;
 use crate::document::table::Cell;
+use crate::document::terminal::to_styled;
+use crate::document::text::Text;
+use crate::document::{Block, CodeKind};
 
 /// Formats a comparison with all details, without colours or wrapping.
 pub fn print(comparison: &Comparison) -> String {
@@ -29,35 +33,58 @@ pub fn print(comparison: &Comparison) -> String {
 
 /// Formats a comparison of stores for the terminal, at the level of detail in `look`.
 pub fn format_comparison(comparison: &Comparison, look: &Look) -> Styled {
-    let stores = &comparison.standings;
     let mut out = Styled::default();
     if look.detail >= Detail::Normal {
         out +=
             &format!("{}\n{}\n\n", comparison_title(comparison), format_settings(&comparison.plan));
         out += &summary::format_table(comparison, look);
         out += "\n";
-        out += summary::format_notes(comparison, look);
+        out += to_styled(&summary::notes(comparison), look);
         out += "\n";
     }
     if look.detail >= Detail::Verbose {
         out += &details::format_details(comparison);
         out += "\n";
     }
-    let failures = stores.iter().filter(|store| store.verdict != VerdictKind::Valid);
-    let failures: Vec<&StoreSummary> = failures.collect();
-    if comparison.verdict() == VerdictKind::Valid {
-        let message = format!("every store {}", describe_met_guarantees(stores));
-        out += look.labelled(Ink::Good, VerdictKind::Valid.as_str(), &message);
-    }
-    for store in failures {
-        let ink = if store.verdict == VerdictKind::Violation { Ink::Bad } else { Ink::Open };
-        out +=
-            look.labelled(ink, store.verdict.as_str(), &format!("{}: {}", store.label, store.why));
-    }
-    if let Some(gaps) = comparison.unfinished() {
-        out += look.labelled(Ink::Open, VerdictKind::Unknown.as_str(), &gaps);
+    for (verdict, why) in verdicts(comparison) {
+        let ink = match verdict {
+            VerdictKind::Valid => Ink::Good,
+            VerdictKind::Violation => Ink::Bad,
+            VerdictKind::Unknown => Ink::Open,
+        };
+        out += look.labelled(ink, verdict.as_str(), &why);
     }
     out
+}
+
+/// Formats the summary of a comparison as Markdown, with the command that repeats it.
+pub fn markdown(comparison: &Comparison) -> String {
+    let (title, settings) = (comparison_title(comparison), format_settings(&comparison.plan));
+    let mut blocks =
+        vec![Block::paragraph(format!("{title}. {settings}.")), summary::whole_table(comparison)];
+    for (verdict, why) in verdicts(comparison) {
+        blocks.push(Block::paragraph(Text::strong(verdict.as_str()) + ": " + Text::name(why)));
+    }
+    blocks.extend(summary::notes(comparison));
+    blocks.push(Block::code(CodeKind::Command, &comparison.reproduce));
+    to_markdown(&blocks)
+}
+
+/// Returns the verdict of a valid comparison, or else of each part that is not valid, with its reason.
+pub fn verdicts(comparison: &Comparison) -> Vec<(VerdictKind, String)> {
+    let stores = &comparison.standings;
+    if comparison.verdict() == VerdictKind::Valid {
+        return vec![(
+            VerdictKind::Valid,
+            format!("every store {}", describe_met_guarantees(stores)),
+        )];
+    }
+    let mut verdicts = Vec::new();
+    for store in stores.iter().filter(|store| store.verdict != VerdictKind::Valid) {
+        verdicts.push((store.verdict, format!("{}: {}", store.label, store.why)));
+    }
+    verdicts.extend(comparison.unfinished().map(|gaps| (VerdictKind::Unknown, gaps)));
+    verdicts
 }
 
 /// Says what each of `stores` did, if all are valid. Names the claims that were not tested.

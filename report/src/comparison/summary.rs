@@ -17,9 +17,8 @@ use super::{
     was_lag_measured,
 };
 use crate::document::look::{Ink, Look};
-use crate::document::styled::Styled;
 use crate::document::table::{Column, Table};
-use crate::document::terminal::{to_plain_text, to_styled};
+use crate::document::terminal::to_plain_text;
 use crate::document::text::Text;
 use crate::document::{Block, Row};
 
@@ -27,6 +26,9 @@ use crate::document::{Block, Row};
 const LEGEND_LABEL_WIDTH: usize = 15;
 /// Maximum width of the table in characters, if the output is no terminal.
 const TABLE_WIDTH: usize = 80;
+
+/// The heading that forms one phrase with its column's.
+const TIME_TO: &str = "time to";
 
 /// Columns of the table under a shared heading.
 struct Group {
@@ -37,6 +39,15 @@ struct Group {
 enum TableColumn {
     Guarantee(&'static str, fn(&StoreSummary) -> String),
     Figure(Figure),
+}
+
+impl TableColumn {
+    fn label(&self) -> &str {
+        match self {
+            TableColumn::Guarantee(heading, _) => heading,
+            TableColumn::Figure(figure) => &figure.label,
+        }
+    }
 }
 
 impl Group {
@@ -73,7 +84,7 @@ fn table_parts(comparison: &Comparison) -> Vec<Vec<Group>> {
             Figure::lag("worst", |probe| probe.worst_lag),
             Figure::lag("faults", |probe| probe.worst_lag_in_faults),
         ];
-        let agreement = Group::of_figures("time to", [Figure::time_to_agree("agree")]);
+        let agreement = Group::of_figures(TIME_TO, [Figure::time_to_agree("agree")]);
         parts.push(vec![Group::of_figures("replication lag", lags), agreement]);
     }
     parts
@@ -126,13 +137,27 @@ fn format_parts(stores: &[StoreSummary], parts: &[Vec<Group>]) -> String {
     let mut headings = vec![Column::new("store").starting_group("")];
     for group in parts.iter().flatten() {
         for (index, column) in group.columns.iter().enumerate() {
-            let column = Column::new(match column {
-                TableColumn::Guarantee(heading, _) => *heading,
-                TableColumn::Figure(figure) => figure.label.as_str(),
-            });
+            let column = Column::new(column.label());
             headings.push(if index == 0 { column.starting_group(group.heading) } else { column });
         }
     }
+    to_plain_text(&[Block::Table(filled_table(headings, stores, parts))])
+}
+
+/// Returns the whole table with one line of headings, for a page or a document.
+pub(super) fn whole_table(comparison: &Comparison) -> Block {
+    let parts = table_parts(comparison);
+    let mut headings = vec![Column::new("store")];
+    for Group { heading, columns } in parts.iter().flatten() {
+        let separator = if *heading == TIME_TO { " " } else { ": " };
+        for column in columns {
+            headings.push(Column::new(format!("{heading}{separator}{}", column.label())));
+        }
+    }
+    Block::Table(filled_table(headings, &comparison.standings, &parts))
+}
+
+fn filled_table(headings: Vec<Column>, stores: &[StoreSummary], parts: &[Vec<Group>]) -> Table {
     let mut table = Table::new(headings);
     let columns = || parts.iter().flatten().flat_map(|group| &group.columns);
     for store in stores {
@@ -152,11 +177,11 @@ fn format_parts(stores: &[StoreSummary], parts: &[Vec<Group>]) -> String {
             table.push([name.to_owned()].into_iter().chain(cells));
         }
     }
-    to_plain_text(&[Block::Table(table)])
+    table
 }
 
-/// Formats the warnings, the legend, the anomalies, and the guarantees that did not hold.
-pub(super) fn format_notes(comparison: &Comparison, look: &Look) -> Styled {
+/// Returns the warnings, the legend, the anomalies, and the guarantees that did not hold.
+pub(super) fn notes(comparison: &Comparison) -> Vec<Block> {
     let stores = &comparison.standings;
     let mut notes = Vec::new();
     for store in stores {
@@ -198,10 +223,10 @@ pub(super) fn format_notes(comparison: &Comparison, look: &Look) -> Styled {
     if !notes.is_empty() {
         blocks.extend([Block::Gap, Block::rows(notes)]);
     }
-    to_styled(&blocks, look)
+    blocks
 }
 
-fn legend(comparison: &Comparison) -> Block {
+pub(super) fn legend(comparison: &Comparison) -> Block {
     let stores = &comparison.standings;
     let model = if comparison.manner == Mode::Sim { ", in the simulator's model" } else { "" };
     let mut rows = vec![

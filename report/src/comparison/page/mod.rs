@@ -16,7 +16,8 @@ use rashomon_search::comparison::hierarchy::Example;
 use rashomon_search::comparison::summary::{RunLine, StoreSummary};
 
 use crate::comparison::{
-    comparison_title, describe_shared_inputs, faultless_note, format_settings, headline,
+    comparison_title, describe_shared_inputs, faultless_note, format_settings, headline, summary,
+    verdicts,
 };
 use crate::document::Block;
 use crate::document::table::{Column, Table};
@@ -37,14 +38,16 @@ pub fn render(comparison: &Comparison, place: &Path) -> String {
         Block::Figure(fault_bands::svg_definitions()),
         Block::note(format!("{title}. {settings}.")),
     ];
-    for store in stores.iter().filter(|store| store.verdict != VerdictKind::Valid) {
-        let word = store.verdict.as_str();
-        blocks.push(Block::lead(format!("{word}: {}: {}", store.label, store.why)));
+    for (verdict, why) in verdicts(comparison) {
+        if verdict != VerdictKind::Valid {
+            blocks.push(Block::lead(format!("{}: {why}", verdict.as_str())));
+        }
     }
-    blocks.extend(comparison.unfinished().map(|gaps| Block::lead(format!("UNKNOWN: {gaps}"))));
+    blocks.push(summary::whole_table(comparison));
+    blocks.push(Block::fold("What the columns mean", [summary::legend(comparison)]));
     blocks.extend(faultless_note(stores).map(|note| Block::note(format!("Note: {note}."))));
-    blocks.push(chart(|page| requests::draw_requests_over_time(page, comparison)));
     blocks.extend(sections::warnings(stores));
+    blocks.push(chart(|page| requests::draw_requests_over_time(page, comparison)));
     blocks.push(chart(|page| overview::draw_overview(page, comparison)));
     blocks.push(visibility::section(stores));
     blocks.extend(sections::anomalies(stores));

@@ -19,9 +19,11 @@ const HEIGHT: f64 = 224.0;
 const TICKS: [&str; 7] = ["1 ms", "10 ms", "100 ms", "1 s", "10 s", "100 s", "1000 s"];
 /// The time axis is logarithmic, and starts this many powers of ten before its first label.
 const LEAD: f64 = 0.5;
-/// Number of colours and of dash patterns. Each of the first twelve stores has its own pair.
-const COLOURS: usize = 3;
+/// Number of colours and of dash patterns. Each of the first twenty stores has its own pair.
+const COLOURS: usize = 5;
 const DASHES: usize = 4;
+/// Each store's line is drawn this many pixels below the one before, so that equal lines stay visible.
+const LINE_OFFSET: f64 = 2.5;
 
 type Curve = fn(&Visibility) -> &[Step];
 
@@ -33,7 +35,8 @@ pub(super) fn section(stores: &[StoreSummary]) -> Block {
     ];
     let mut blocks = Vec::new();
     if let Some(resolution) = lag_resolution_ms(stores) {
-        let charts = charts.map(|(title, curve)| draw_chart(title, stores, curve)).concat();
+        let scale = Scale::of(stores);
+        let charts = charts.map(|(title, curve)| draw_chart(title, stores, curve, &scale)).concat();
         let legend = stores.iter().enumerate().map(|(index, store)| {
             format!(
                 r#"<span><svg class="swatch" viewBox="0 0 36 10" width="36" height="10" aria-hidden="true"><path class="{}" d="M0 5H36"/></svg>{}</span>"#,
@@ -46,7 +49,8 @@ pub(super) fn section(stores: &[StoreSummary]) -> Block {
         blocks.push(Block::note(format!(
             "The share of reads that see a write (vertical), by the time since its acknowledgement \
              (horizontal). A probe wrote keys of its own once, and read each at every node until it \
-             appeared. Refused reads are left out. The longest times have a resolution of {resolution} ms.",
+             appeared. Refused reads are left out. The longest times have a resolution of {resolution} ms. \
+             Lines are drawn slightly apart, so that none hides another.",
         )));
     }
     blocks.extend(lag_notes(stores).into_iter().map(|note| Block::note(format!("Note: {note}."))));
@@ -62,20 +66,46 @@ fn decades(ns: u64) -> f64 {
     ((ns as f64 / 1e6).log10() + LEAD).max(0.0)
 }
 
+/// The axes, which both charts share.
+struct Scale {
+    /// Number of labels on the time axis.
+    ticks: usize,
+    /// The share at the bottom.
+    lowest: f64,
+}
+
+impl Scale {
+    fn of(stores: &[StoreSummary]) -> Self {
+        let (mut longest_ns, mut lowest) = (0, 0.9_f64);
+        for probe in stores.iter().filter_map(|store| store.visibility.as_ref()) {
+            for steps in [&probe.calm_curve, &probe.fault_curve] {
+                let Some(last) = steps.last() else { continue };
+                longest_ns = longest_ns.max(last.ns);
+                lowest = lowest.min(share_at_once(steps));
+            }
+        }
+        Scale {
+            ticks: ((decades(longest_ns) - LEAD).ceil() as usize + 1).clamp(3, TICKS.len()),
+            // The axis starts at a multiple of 10 % below the lowest line, so that small differences show.
+            lowest: (lowest * 10.0).floor() / 10.0,
+        }
+    }
+}
+
+/// Returns the share of reads that see a write as soon as it is acknowledged.
+fn share_at_once(steps: &[Step]) -> f64 {
+    steps.iter().rfind(|step| step.ns == 0).map_or(0.0, |step| step.share)
+}
+
 /// Draws the `curve` of each store, unless none has one.
-fn draw_chart(title: &str, stores: &[StoreSummary], curve: Curve) -> String {
+fn draw_chart(title: &str, stores: &[StoreSummary], curve: Curve, scale: &Scale) -> String {
     let curves: Vec<&[Step]> =
         stores.iter().map(|store| store.visibility.as_ref().map_or(&[][..], curve)).collect();
-    let Some(longest) = curves.iter().copied().flatten().map(|step| step.ns).max() else {
+    if curves.iter().all(|steps| steps.is_empty()) {
         return String::new();
-    };
-    let ticks = ((decades(longest) - LEAD).ceil() as usize + 1).clamp(3, TICKS.len());
+    }
+    let Scale { ticks, lowest } = *scale;
     let x = |decades: f64| (100.0 * decades / (LEAD + (ticks - 1) as f64)).min(100.0);
-    // The axis starts at a multiple of 10 % below the lowest line, so that small differences show.
-    let at_once =
-        |steps: &[Step]| steps.iter().rfind(|step| step.ns == 0).map_or(0.0, |step| step.share);
-    let drawn = curves.iter().copied().filter(|steps| !steps.is_empty());
-    let lowest = (drawn.map(at_once).fold(0.9, f64::min) * 10.0).floor() / 10.0;
     let y = |share: f64| BOTTOM - (BOTTOM - TOP) * (share - lowest) / (1.0 - lowest);
     // Writing to a string cannot fail.
     let mut svg = format!(
@@ -106,9 +136,10 @@ fn draw_chart(title: &str, stores: &[StoreSummary], curve: Curve) -> String {
         points.dedup();
         let _ = write!(
             svg,
-            r#"<path class="{}" d="M0 {:.0}{}{}"><title>{}</title></path>"#,
+            r#"<path class="{}" transform="translate(0 {:.1})" d="M0 {:.0}{}{}"><title>{}</title></path>"#,
             class_of(index),
-            y(at_once(steps)),
+            LINE_OFFSET * (index as f64 - (stores.len() - 1) as f64 / 2.0),
+            y(share_at_once(steps)),
             points.concat(),
             // Nothing is known about the time after a write that was still missing.
             if last.share < 1.0 { "" } else { "H100" },
