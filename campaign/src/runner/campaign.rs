@@ -95,7 +95,7 @@ impl CampaignSettings {
     }
 
     /// Returns the settings for a search of the simulated `job`. It ends at the first violation or error,
-    /// and minimises nothing. Its memory does not grow with the seeds, unless it reads its log.
+    /// and minimises nothing. It keeps only the totals of most runs.
     pub fn for_search(
         job: Job,
         seeds: RangeInclusive<u64>,

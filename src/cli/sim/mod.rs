@@ -72,7 +72,7 @@ pub(super) struct SimArguments {
     #[arg(long, value_name = "DIR|FILE", help_heading = "Output")]
     trace_nodes: Option<PathBuf>,
     /// Save the first violating run (or the only run) in this directory, with a report. A range of seeds
-    /// also gets a subdirectory with its log and its page. Name that subdirectory to resume
+    /// also gets a subdirectory with its log and its page. To resume, pass that subdirectory as --out
     #[arg(long, value_name = "DIR", help_heading = "Output")]
     out: Option<PathBuf>,
     #[command(flatten)]

@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use rashomon_campaign::internal::runner::campaign::CampaignSettings;
 use rashomon_harness::internal::run_files::version::Versioned;
+use rashomon_search::campaign::log::Loaded;
 use rashomon_search::campaign::plan::{Plan, Shard};
 use rashomon_search::campaign::summary::Summary;
 use rashomon_search::triage::record::Ending;
@@ -54,8 +55,7 @@ fn campaign_settings(
 
 /// Returns the directory for the log: `out` itself for a shard or a resumed range, and else a new one in it.
 fn directory_in(out: &Path, plan: &Plan, is_shard: bool) -> anyhow::Result<PathBuf> {
-    let is_resumed = out.canonicalize().is_ok_and(|out| is_unsharded_range(&out));
-    let own = (is_shard || is_resumed).then_some(out);
+    let own = (is_shard || Loaded::is_in(out)).then_some(out);
     let name = format!("{DIRECTORY_NAME}-{}-to-{}", plan.first, plan.last);
     prepare_output_directory(own, out, &name)
 }

@@ -92,6 +92,9 @@ fn results_of(merged: ShardResult<ShardedSeeds>) -> (SeedResults, Option<String>
     let planned = merged.work.last.saturating_sub(merged.work.first).saturating_add(1);
     let finished = results.tally.coverage.as_ref().map_or(0, |coverage| coverage.seeds);
     let is_interrupted = finished < planned && results.violations.is_empty();
+    if is_interrupted {
+        results.verdict = results.verdict.worst(VerdictKind::Unknown);
+    }
     let interruption =
         is_interrupted.then(|| format!("interrupted after {finished} of {planned} seeds"));
     (results, incomplete.map(|finding| finding.message).or(interruption))

@@ -134,7 +134,13 @@ fn scenario_to_shrink(arguments: &ShrinkArguments) -> anyhow::Result<ControlFlow
                 Some(bug) => {
                     fail(Exit::Bug, &*anyhow!("seed {}: {}", bug.first.seed, bug.first.why))
                 }
-                None => report_nothing_to_shrink(),
+                None if summary.verdict == Ending::Valid => report_nothing_to_shrink(),
+                None => {
+                    print_stderr!(
+                        "no verdict: no seed has a violation, but some are undecided; see `rashomon sim`"
+                    );
+                    summary.verdict.into()
+                }
             })
         }
     })

@@ -164,7 +164,7 @@ const STALE_READS: &str =
     "--bug stale-read --workload register --nemesis partition --time-limit 4s --rate 30";
 
 #[test]
-fn sim_and_campaign_give_a_violation_the_same_title() {
+fn sim_and_campaign_name_a_violation_alike() {
     let dir = TestDir::new();
     let title = |command: &str| {
         let run = rashomon(&dir, &format!("{command} {STALE_READS} --seeds 1..3 --markdown"));
@@ -207,7 +207,9 @@ fn only_its_own_violation_stops_a_range_of_seeds() {
     let entries = fs::read_dir(dir.path().join("runs")).unwrap().map(|entry| entry.unwrap().path());
     let range =
         entries.filter(|path| !path.is_symlink()).find(|path| path.join("runs.jsonl").exists());
-    let resumed = sim(&format!("--seeds 4..40 --out {}", range.unwrap().display()));
+    fs::rename(range.unwrap(), dir.path().join("moved")).unwrap();
+    let resumed = sim("--seeds 4..40 --out moved");
+    assert!(read(&dir, "moved/runs.jsonl").contains(r#""seed":5"#));
     assert_eq!(resumed["violations"], json!([5]));
 }
 
