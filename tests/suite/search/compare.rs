@@ -584,3 +584,52 @@ fn a_comparison_that_lacks_a_store_or_a_run_is_never_valid() {
         assert_eq!(report.code(), Some(code), "{}", report.full_output());
     }
 }
+
+#[test]
+fn a_contention_run_with_too_few_races_credits_nothing() {
+    let observed = |load: &str| {
+        let line = format!("compare raft --expect convergence --sim --seed 1 --nodes 3 {load}");
+        let run = TestDir::new().rashomon(&Vec::from_iter(line.split(' ')));
+        let row = run.stdout.lines().find(|it| it.starts_with("raft ")).expect(&run.stderr);
+        row.split_whitespace().nth(1).unwrap().to_owned()
+    };
+    assert_eq!(observed("--time-limit 3s --rate 5"), "convergence");
+    assert_eq!(observed("--time-limit 7s"), "linearizable");
+}
+
+#[test]
+fn unsent_requests_give_no_availability_but_the_rate_that_fits() {
+    let load =
+        ["--schedule", "at 0s cut n1 | rest", "--operation-timeout", "6s", "--time-limit", "3s"];
+    let run = |rate: &str| {
+        let words =
+            ["compare", "raft", "--sim", "--seed", "1", "--nodes", "3", "--json", "--rate", rate];
+        data(&TestDir::new().rashomon(&[&words[..], &load].concat()))["standings"][0].clone()
+    };
+    let short = run("200");
+    assert!(short["cost"]["minority"]["availability"].is_null(), "{}", short["cost"]);
+    assert!(short["warnings"].to_string().contains("use --rate 44,"), "{}", short["warnings"]);
+    let minority = &run("44")["cost"]["minority"];
+    assert_eq!((&minority["left_out"], &minority["availability"]), (&0.into(), &0.0.into()));
+}
+
+#[test]
+fn a_claim_about_deletes_is_tested_and_every_format_has_its_run() {
+    let dir = TestDir::new();
+    let line = "compare raft eventual --sim --seed 3 --nodes 3 --time-limit 3s --junit a.xml";
+    let run = |format: &str| dir.rashomon(&Vec::from_iter(line.split(' ').chain([format])));
+    let data = data(&run("--json"));
+    assert_eq!(held_runs(&data, "eventual", "no-resurrection"), 1);
+    assert_eq!(held_runs(&data, "raft", "no-resurrection"), 0);
+    let junit = fs::read_to_string(dir.path().join("a.xml")).unwrap();
+    assert_eq!(junit.matches("register with deletes").count(), 1, "{junit}");
+    let markdown = run("--markdown").stdout;
+    assert!(markdown.contains("| eventual | convergence |"), "{markdown}");
+    let report = dir.rashomon(&["report", "runs/latest"]);
+    assert_eq!(report.code(), Some(0), "{}", report.full_output());
+    let page = fs::read_to_string(dir.latest_run().join("comparison.html")).unwrap();
+    assert!(page.contains("eventual with deletes, seed 3"));
+    assert!(
+        page.find("<th>time to agree</th>").unwrap() < page.find("Requests over time").unwrap()
+    );
+}
