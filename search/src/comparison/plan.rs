@@ -28,6 +28,10 @@ const PROGRAM_POOL_MAX: u16 = 40;
 /// Factor by which the client pool is oversized, because operations arrive at random intervals.
 const POOL_HEADROOM: f64 = 1.25;
 
+/// The share of its nominal rate that a pool is trusted with. A small pool feels bursts more, and a client
+/// program must restart after each timeout.
+const SUSTAINED_SHARE: f64 = 0.75;
+
 /// Whether runs are live or simulated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -119,10 +123,10 @@ impl SharedPlan {
         self.pool_within(if self.roam { 0 } else { PROGRAM_POOL_MAX })
     }
 
-    /// Returns the highest rate that `pool` clients sustain, even if every operation times out.
+    /// Returns a rate that `pool` clients sustain, even if every operation times out.
     pub fn rate_sustained_by(&self, pool: u16) -> f64 {
         let per_node = (pool / self.nodes.max(1)).max(1);
-        let rate = f64::from(per_node) / self.clients_per_rate();
+        let rate = f64::from(per_node) * SUSTAINED_SHARE / self.clients_per_rate();
         if rate >= 1.0 { rate.floor() } else { (rate * 100.0).ceil() / 100.0 }
     }
 
@@ -262,12 +266,12 @@ pub(super) mod tests {
     #[test]
     fn a_pool_of_programs_is_bounded_and_has_a_rate_that_it_sustains() {
         for (nodes, operation_timeout_ms, rate) in
-            [(5, 1_000, 32.0), (3, 1_000, 26.0), (5, 4_000, 8.0)]
+            [(5, 1_000, 24.0), (3, 1_000, 19.0), (5, 4_000, 6.0)]
         {
             let shared = SharedPlan { nodes, operation_timeout_ms, ..shared_plan() };
             let pool = shared.program_pool();
             assert_eq!((pool, shared.rate_sustained_by(pool)), (40 / nodes * nodes, rate));
-            assert_eq!(SharedPlan { rate, ..shared }.pool(), pool);
+            assert!(SharedPlan { rate, ..shared }.pool() < pool);
         }
     }
 

@@ -521,7 +521,11 @@ fn latency_and_availability_follow_their_properties_but_not_the_load() {
                 (&cost.majority, served * (1.0 - failover / 4.0)),
                 (&cost.minority, 0.0),
             ] {
-                let share = requests.availability.unwrap();
+                // At the high rate, the timeouts of the minority side exhaust its clients.
+                let Some(share) = requests.availability else {
+                    assert!(truth == 0.0 && requests.left_out > 0, "{requests:?} in {setup:?}");
+                    continue;
+                };
                 assert!((share - truth).abs() < 0.08, "{share}, not {truth}, in {setup:?}");
             }
             for requests in [&cost.before, &cost.during, &cost.after, &cost.majority] {

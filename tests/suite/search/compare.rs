@@ -184,11 +184,7 @@ fn a_quorum_sweep_fits_80_columns_and_verbose_adds_the_details() {
     for detail in ["Stale reads †", "PC/EC", "PA/E", "favoured availability", "digest"] {
         assert!(verbose.contains(detail) && !summary.contains(detail), "{detail}\n{verbose}");
     }
-    assert_eq!(
-        output(&["--quiet"]),
-        "VALID      every store met the guarantees that were tested. For eventual, \
-         eventual:r=2,w=2 and eventual:r=3,w=3, no-resurrection was not tested\n"
-    );
+    assert_eq!(output(&["--quiet"]), "VALID      every store met the guarantees that it claims\n");
 }
 
 #[test]
@@ -608,8 +604,8 @@ fn unsent_requests_give_no_availability_but_the_rate_that_fits() {
     };
     let short = run("200");
     assert!(short["cost"]["minority"]["availability"].is_null(), "{}", short["cost"]);
-    assert!(short["warnings"].to_string().contains("use --rate 44,"), "{}", short["warnings"]);
-    let minority = &run("44")["cost"]["minority"];
+    assert!(short["warnings"].to_string().contains("use --rate 33,"), "{}", short["warnings"]);
+    let minority = &run("33")["cost"]["minority"];
     assert_eq!((&minority["left_out"], &minority["availability"]), (&0.into(), &0.0.into()));
 }
 
