@@ -31,11 +31,10 @@ fn a_comparison_is_simulated_again_with_its_random_settings() {
     let (_dir, run) = run_with(&["comparison/comparison.json"], "report comparison -v");
     let stored = read(&data("random-settings/comparison/comparison.json"));
     let stored: serde_json::Value = serde_json::from_str(&stored).unwrap();
-    let left_out =
-        |phase: &str| stored["standings"][0]["cost"][phase]["left_out"].as_u64().unwrap();
-    let unsent = left_out("before") + left_out("during") + left_out("after");
-    assert!(unsent > 1, "with the defaults, no request waits for its timeout");
-    let counts = format!("because {unsent} requests were never sent");
+    let cost = &stored["standings"][0]["cost"];
+    assert_ne!(cost["majority"]["left_out"], 0, "with the defaults, every request is sent");
+    assert!(run.stdout.contains("requests were never sent"), "{}", run.stdout);
+    let counts = format!("({} of {})", cost["after"]["answered"], cost["after"]["due"]);
     assert!(run.stdout.contains(&counts), "{counts}\n{}", run.stdout);
     assert!(run.stderr.contains("random quorums"), "{}", run.stderr);
 }
