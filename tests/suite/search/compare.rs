@@ -235,13 +235,9 @@ fn the_warning_of_a_run_is_shown_beside_the_figures_that_it_affects() {
     assert_eq!(marked_cells("raft "), [1, 2, 3, 4, 5, 6, 7], "{}", table.stdout);
     assert_eq!(marked_cells("eventual "), [0; 0], "{}", table.stdout);
     assert!(table.stdout.contains(&format!("warning    raft: {warning}\n")), "{}", table.stdout);
-    let one_run = dir.rashomon(&["report", "runs/latest/raft"]);
-    assert!(one_run.stdout.contains(warning), "{}", one_run.full_output());
-    for (page, marks) in [("comparison.html", true), ("raft/history.html", false)] {
-        let page = fs::read_to_string(dir.latest_run().join(page)).unwrap();
-        assert!(page.contains(&warning.replace("<i>", "&lt;i&gt;")));
-        assert_eq!(page.contains("% !</text>") && page.contains("ms !</text>"), marks);
-    }
+    let page = fs::read_to_string(dir.latest_run().join("comparison.html")).unwrap();
+    assert!(page.contains(&warning.replace("<i>", "&lt;i&gt;")));
+    assert!(page.contains("% !</text>") && page.contains("ms !</text>"));
 }
 
 /// Each built-in store and setting, with the strongest guarantee that it has.

@@ -202,7 +202,7 @@ client = "python3 client.py {address}"
     let printed = compare(&dir, options, None);
     let history =
         std::fs::read_to_string(dir.path().join("runs/latest/program.toml/history.jsonl"));
-    assert!(history.expect("a history").contains("another value"), "no compare-and-set failed");
+    assert!(history.expect("a history").contains(r#""value":false"#), "no compare-and-set failed");
     let run = recount(&dir, &printed, &["runs/latest"]);
     assert_eq!(run.code(), Some(0), "{printed}\n{}", run.full_output());
 }
