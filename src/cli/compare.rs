@@ -6,6 +6,7 @@ use std::time::{Duration, SystemTime};
 use anyhow::{anyhow, bail};
 use clap::Args;
 use rashomon_campaign::internal::options::repeatable;
+use rashomon_checker::consistency::Clocks;
 use rashomon_checker::internal::common::text::quote;
 use rashomon_harness::internal::directory::store_name::as_given;
 use rashomon_harness::internal::notes::note::Note;
@@ -76,7 +77,7 @@ pub(super) struct CompareArguments {
     /// Print the comparison as Markdown on standard output
     #[arg(long, conflicts_with = "json", help_heading = "Output")]
     markdown: bool,
-    /// Write a JUnit XML report with a test case for each run
+    /// Write a JUnit XML report with a test case for each run that counts
     #[arg(long, value_name = "FILE", help_heading = "Output")]
     junit: Option<PathBuf>,
 }
@@ -108,6 +109,12 @@ pub(super) fn run(arguments: &CompareArguments) -> Exit {
     }
     if schedule.is_some() && arguments.options.plan.nemesis.iter().any(|kinds| kinds != "none") {
         print_stderr!("warning: --nemesis does not apply to `compare` with a --schedule");
+    }
+    if arguments.options.plan.concurrency.is_some() && shared.full_rate != Some(shared.rate) {
+        print_stderr!(
+            "note: the rate is only {} per second, because --concurrency limits the client programs; set --rate for another",
+            shared.rate
+        );
     }
     for store in stores {
         store
@@ -282,6 +289,7 @@ fn resolve_arguments(arguments: &CompareArguments) -> anyhow::Result<Resolved> {
         nodes,
         concurrency: request.concurrency,
         rate: request.rate,
+        full_rate: Some(request.rate),
         time_limit_s: time.as_secs_f64(),
         operation_timeout_ms: request.operation_timeout.map_or(Ok(longest), checked_timeout_ms)?,
         seed: options.plan.seed_range().map_or_else(random_seed, |seeds| *seeds.start()),
@@ -406,7 +414,11 @@ fn run_on_real_processes(
     let (mut summaries, mut worst) = (Vec::new(), Exit::Valid);
     let deletion_plan = |index: usize, seed: u64| {
         let system = &stores[index].0;
-        let plan = shared.deletion_plan_of(&candidates[index], &capabilities[index], seed)?;
+        let mut plan = shared.deletion_plan_of(&candidates[index], &capabilities[index], seed)?;
+        if system.properties().has_unstated_clocks {
+            // The store may keep concurrent values, of which a delete reveals an older one.
+            plan.guarantees.clocks = Clocks::Unknown;
+        }
         let can_delete = !system.properties().unsuited_to_hunts.contains(&plan.workload.name)
             && system.permits(plan.workload).is_ok();
         (*has_challenges && can_delete).then_some(plan)
@@ -423,7 +435,8 @@ fn run_on_real_processes(
         for seed in shared.seeds().take_while(|_| !*stop.borrow()) {
             let name = if shared.runs == 1 { name.clone() } else { format!("{name}-{seed}") };
             let run = |plan: Plan, suffix: &str| {
-                let unstated_clocks = store.0.properties().has_unstated_clocks;
+                let unstated_clocks = store.0.properties().has_unstated_clocks
+                    && plan.guarantees.clocks != Clocks::Unknown;
                 let plan = Plan { unstated_clocks, ..plan };
                 let directory = RunDir::open(place.join(name.clone() + suffix));
                 let runner = Runner::new(&*store.0, &plan)
@@ -493,9 +506,9 @@ fn reproduce_command(options: &RunOptions, resolved: &Resolved) -> String {
         format!("--schedule {}", quote(steps))
     }));
     words.push(format!("--nodes {nodes}"));
-    // Naming the default would limit a pool of client programs to it.
+    // Naming either default would change the load of a store that has client programs.
     words.extend(options.plan.concurrency.map(|clients| format!("--concurrency {clients}")));
-    words.push(format!("--rate {rate}"));
+    words.extend((shared.full_rate == Some(*rate)).then(|| format!("--rate {rate}")));
     words.push(format!("--time-limit {time_limit_s}s --runs {runs} --seed {seed}"));
     words.extend(shared.roam.then(|| "--roam".into()));
     for (flag, time) in [

@@ -240,7 +240,7 @@ pub(crate) fn gentle_load_note(stores: &[StoreSummary]) -> Option<&'static str> 
     };
     if stores.iter().any(hides_stronger) {
         return Some(
-            "`observed` leaves out unclaimed guarantees that only a gentle load has tested",
+            "`observed` leaves out unclaimed guarantees that no contention run has challenged",
         );
     }
     stores

@@ -317,6 +317,7 @@ mod tests {
             nodes: 5,
             concurrency: 1,
             rate: 1.0,
+            full_rate: None,
             time_limit_s: 1.0,
             operation_timeout_ms: 1_000,
             seed: 1,

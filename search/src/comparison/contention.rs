@@ -78,7 +78,7 @@ impl SharedPlan {
             Some(_) => (PROGRAM_CLIENTS, PROGRAM_RATE),
             None => (
                 self.concurrency.saturating_mul(CLIENT_FACTOR).min(CLIENTS_MAX),
-                (self.rate * RATE_FACTOR).min(RATE_MAX),
+                (self.full_rate.unwrap_or(self.rate) * RATE_FACTOR).min(RATE_MAX),
             ),
         };
         let allows_faults =

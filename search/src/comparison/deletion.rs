@@ -8,14 +8,25 @@ use std::time::Duration;
 use rashomon_checker::consistency::Guarantee;
 use rashomon_checker::verdict::Guarantees;
 use rashomon_harness::internal::planning::capabilities::Capabilities;
+use rashomon_harness::judge::Judged;
 use rashomon_harness::plan::{Plan, WorkloadName};
 use rashomon_nemesis::{FaultKind, Schedule};
 
+use super::anomalies::is_acknowledged_write;
 use super::plan::SharedPlan;
 use super::summary::Candidate;
 
 /// The length of the run, unless the comparison's time limit is shorter.
 const LENGTH: Duration = Duration::from_secs(5);
+
+/// The number of acknowledged deletes without which the run is no evidence for `no-resurrection`.
+const DELETES_MIN: usize = 50;
+
+/// Returns whether a `run` with deletes had enough of them.
+pub(super) fn has_enough_deletes(run: &Judged) -> bool {
+    let writes = run.history.operations().filter(|operation| is_acknowledged_write(*operation));
+    !run.results.untested && writes.filter(|write| write.input().is_nil()).count() >= DELETES_MIN
+}
 
 impl SharedPlan {
     /// Returns the plan of a run of `candidate` with deletes, if it claims `no-resurrection`.
@@ -45,6 +56,7 @@ impl SharedPlan {
             && store.check_faults(&cut).is_ok();
         let shared = SharedPlan {
             workload,
+            rate: self.full_rate.unwrap_or(self.rate),
             schedule: Some(if can_cut { cut } else { Schedule::new(0, Vec::new()) }),
             time_limit_s: length.as_secs_f64(),
             ..self.clone()

@@ -20,6 +20,7 @@ use rashomon_harness::judge::Judged;
 use rashomon_harness::results::Results;
 use serde::{Deserialize, Serialize};
 
+use super::deletion::has_enough_deletes;
 use super::measured_run::{Challenges, options_of};
 
 /// The doubt about a guarantee whose check gave no reason.
@@ -185,6 +186,7 @@ impl Hierarchy {
         let results = &measured.results;
         let contention = challenges.contention.as_ref().map(|run| &run.results);
         let deletion = challenges.deletion.as_ref().map(|run| &run.results);
+        let has_deleted = challenges.deletion.as_ref().is_some_and(has_enough_deletes);
         // Linearizability implies these, but the run did not exercise them.
         let vacuous = vacuous_guarantees(measured);
         if self.0.is_empty() {
@@ -209,7 +211,8 @@ impl Hierarchy {
             let decides = |it: &&Results| {
                 let is_in_doubt =
                     |row: &Row| row.guarantee == name && row.verdict == Status::Unknown;
-                name == Guarantee::NoResurrection.as_str() || it.guarantees.iter().any(is_in_doubt)
+                has_deleted && name == Guarantee::NoResurrection.as_str()
+                    || it.guarantees.iter().any(is_in_doubt)
             };
             let violating =
                 [results].into_iter().chain(contention).chain(deletion).find(violation_in);

@@ -73,6 +73,10 @@ pub struct SharedPlan {
     pub concurrency: u16,
     /// Operations per second, all clients together.
     pub rate: f64,
+    /// The rate before it was lowered for a pool of client programs. The runs that only look for
+    /// violations keep it.
+    #[serde(skip)]
+    pub full_rate: Option<f64>,
     /// Duration of the workload, in seconds.
     pub time_limit_s: f64,
     /// Timeout of one operation, in milliseconds.
@@ -231,6 +235,7 @@ pub(super) mod tests {
             nodes: 5,
             concurrency: 10,
             rate: 100.0,
+            full_rate: None,
             time_limit_s: 20.0,
             operation_timeout_ms: 1_000,
             seed: 7,

@@ -507,7 +507,8 @@ impl StoreSummary {
         let Cost { before, during, after, majority, minority, .. } = &self.cost;
         if [before, during, after, majority, minority].into_iter().any(RequestStats::lacks_clients)
         {
-            let rate = shared.rate_sustained_by(self.pool);
+            // The pool may have fallen short of a rate that it should sustain.
+            let rate = shared.rate_sustained_by(self.pool).min(shared.rate / 2.0);
             self.warnings.push(Warning::too_few_clients(self.totals().not_sent, self.pool, rate));
         }
         if self.reading.partition == Choice::Busy {

@@ -293,6 +293,7 @@ impl Setup {
             rate: self.rate,
             time_limit_s: self.time_limit,
             operation_timeout_ms: 1_000,
+            full_rate: None,
             seed: 1,
             runs: 1,
         };

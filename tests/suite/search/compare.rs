@@ -184,7 +184,11 @@ fn a_quorum_sweep_fits_80_columns_and_verbose_adds_the_details() {
     for detail in ["Stale reads †", "PC/EC", "PA/E", "favoured availability", "digest"] {
         assert!(verbose.contains(detail) && !summary.contains(detail), "{detail}\n{verbose}");
     }
-    assert_eq!(output(&["--quiet"]), "VALID      every store met the guarantees that it claims\n");
+    assert_eq!(
+        output(&["--quiet"]),
+        "VALID      every store met the guarantees that were tested. For eventual, \
+         eventual:r=2,w=2 and eventual:r=3,w=3, no-resurrection was not tested\n"
+    );
 }
 
 #[test]
@@ -613,6 +617,8 @@ fn a_claim_about_deletes_is_tested_and_every_format_has_its_run() {
     let data = data(&run("--json"));
     assert_eq!(held_runs(&data, "eventual", "no-resurrection"), 1);
     assert_eq!(held_runs(&data, "raft", "no-resurrection"), 0);
+    let few = compare(&TestDir::new(), &["eventual"], &["--rate", "10"]);
+    assert!(few.stderr.contains("no-resurrection was not tested"), "{}", few.stderr);
     let junit = fs::read_to_string(dir.path().join("a.xml")).unwrap();
     assert_eq!(junit.matches("register with deletes").count(), 1, "{junit}");
     let markdown = run("--markdown").stdout;
