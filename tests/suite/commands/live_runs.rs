@@ -34,7 +34,7 @@ fn the_append_workload_is_valid_on_a_correct_store() {
     assert_eq!(run.code(), Some(0), "{}", run.full_output());
     let results: Json = serde_json::from_str(&run.stdout).expect("stdout is JSON and nothing else");
     assert_eq!(results["verdict"], "valid");
-    assert_eq!(results["schema"], 2);
+    assert_eq!(results["schema"], 3);
     assert_eq!(dir.processes_after(CLEANUP_TIMEOUT), [""; 0]);
 }
 
@@ -54,6 +54,7 @@ fn paxos_under_partitions_and_kills_is_valid() {
         "4",
         "--nemesis",
         "partition,kill",
+        "--verbose",
     ]);
     assert_eq!(run.code(), Some(0), "{}", run.full_output());
     let results = json(&dir.latest_run().join("results.json"));

@@ -174,7 +174,7 @@ fn a_run_reports_that_the_leader_was_unknown() {
     let (dir, mocks) = (TestDir::new(), [(); 2].map(|()| Mock::start(Behaviour::Correct)));
     Mock::describe(&mocks.each_ref(), &dir, Faults::Ineffective);
     let mut arguments =
-        words("test --store store.toml --time-limit 2s --rate 40 --concurrency 1 --schedule");
+        words("test -v --store store.toml --time-limit 2s --rate 40 --concurrency 1 --schedule");
     arguments.push("at 0.5s kill leader for 0.5s");
     let run = dir.rashomon(&arguments);
     assert!(run.stderr.contains(" chosen at random"), "{}", run.full_output());

@@ -137,6 +137,8 @@ fn format_footer(results: &Results, look: &Look) -> Styled {
         let is_detail = match note.kind {
             // Without this line, the summary would only say that the run had no faults.
             NoteKind::Background => results.coverage.actual_faults().next().is_some(),
+            // A machine that stood still may be why the run tested too little.
+            NoteKind::BusyMachine => results.verdict != VerdictKind::Unknown,
             kind => kind.prominence() == Prominence::Detail,
         };
         if look.detail == Detail::Normal && !is_detail {
