@@ -197,7 +197,7 @@ fn services_share_a_namespace_if_the_kernel_refuses_new_ones() {
     let services = "\n  db: {image: ./image, command: [sh, -c, 'echo $$$$; exec sleep 1000']}";
     project.0.write("nest.sh", LEAVE_ONE_LEVEL);
     let only_the_sandbox = r#"set -- sh nest.sh "$@""#;
-    let options = ["--time-limit", "1s", "--schedule", "at 100ms stop db for 100ms"];
+    let options = ["-v", "--time-limit", "1s", "--schedule", "at 100ms stop db for 100ms"];
     let run = project.test(only_the_sandbox, services, &options);
     assert_eq!(run.code(), Some(3), "{}", run.full_output());
     assert!(run.stdout.contains("see each other's processes"), "{}", run.full_output());
@@ -211,7 +211,7 @@ fn a_run_without_a_seccomp_listener_has_a_note_and_still_skips_changes_of_user()
     project.0.write("listen.c", TAKE_LISTENER);
     let prepare = r#"cc -o listen listen.c; set -- ./listen "$@""#;
     let script = "set\"\"priv --reuid=999 id -u; : >/tmp/up; trap exit TERM; sleep 1000 & wait";
-    let options = ["--time-limit", "1s", "--schedule", RESTART];
+    let options = ["-v", "--time-limit", "1s", "--schedule", RESTART];
     let services = service("db", script) + &service("other", script);
     let run = project.test(prepare, &services, &options);
     assert_eq!(run.code(), Some(3), "{}", run.full_output());

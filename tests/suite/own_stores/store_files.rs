@@ -172,7 +172,7 @@ fn fault_commands_inject_faults_into_external_nodes() {
         ("at 0.3s pause n1; at 2s resume", 0, "operations are linearizable"),
         // The schedule has no restart, so the node stays down until the final reads. After an
         // earlier restart, new writes could hide the data loss.
-        ("at 1s kill n1", 1, "read nil"),
+        ("at 1s kill n1", 1, "cannot be linearized"),
     ] {
         let arguments = ["test", "--store", "mine.toml", "--time-limit", "3s", "--schedule", steps];
         let run = dir.rashomon(&arguments);
@@ -231,7 +231,7 @@ fn store_file_errors_include_a_remedy() {
     ] {
         assert!(good.contains(right), "{good}");
         dir.write("mine.toml", good.replacen(right, wrong, 1));
-        let run = dir.rashomon(&["test", "--store", "mine.toml", "--time-limit", "1s"]);
+        let run = dir.rashomon(&["test", "-v", "--store", "mine.toml", "--time-limit", "1s"]);
         assert_eq!(run.code(), Some(code), "{wrong}\n{}", run.full_output());
         let message = if code == 0 { &run.stdout } else { &run.stderr };
         assert!(message.contains(words), "{wrong}\n{}", run.full_output());

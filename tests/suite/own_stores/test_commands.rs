@@ -304,8 +304,9 @@ fn a_file_that_resembles_a_command_is_named_under_every_verdict() {
     let dir = TestDir::new();
     let line = "test --store raft --nodes 1 --nemesis none --time-limit 1s --commands t";
     let named = "final_report.sh (did you mean `finally_`?)";
+    let connects = "bash -c ': </dev/tcp/${RASHOMON_NODES/://}'";
     for (file, script, code, text) in [
-        ("t/finally_check", "true", 0, "VALID"),
+        ("t/finally_check", connects, 0, "VALID"),
         ("t/eventualy_check", "true", 3, "the check eventualy_check did not run"),
         ("t/finally_check", "false", 1, "eventualy_check (did you mean `eventually_`?)"),
     ] {

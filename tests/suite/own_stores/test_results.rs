@@ -126,7 +126,7 @@ fn expect_around_outage([usual, down, next]: [&str; 3], code: i32, expected: &[&
         elif rm $RASHOMON_SCRATCH/was-down 2>/dev/null; then {next}
         else {usual}; fi"#
     ));
-    let line = "test --store raft --nodes 1 --rate 5 --time-limit 1s --unavailable refused";
+    let line = "test -v --store raft --nodes 1 --rate 5 --time-limit 1s --unavailable refused";
     expect(&dir, &format!("{line} --schedule 'at 0s kill n1' -- bash suite.sh"), code, expected);
 }
 
@@ -177,11 +177,11 @@ fn a_check_that_saw_a_wrong_answer_is_neither_an_outage_nor_a_pass() {
         |error: &str| format!("printf 'Traceback (most recent call last):\\n  File\\n{error}'");
     let cases = [
         (passes, asserts("14 == 20"), 3, "the compared values show none"),
-        (passes, asserts("503 == 200"), 0, "note no passing execution spanned a kill"),
+        (passes, asserts("503 == 200"), 0, "no passing execution spanned a kill"),
         (passes, skips("found 6 of 20"), 3, "found 6 of 20 (reported as skipped"),
-        (passes, skips("refused"), 0, "note no passing execution spanned a kill"),
+        (passes, skips("refused"), 0, "no passing execution spanned a kill"),
         ("true", raises("AssertionError: lost"), 3, "lost (its output ends in this error)"),
-        ("true", raises("OSError: refused"), 0, "note only exit statuses were seen"),
+        ("true", raises("OSError: refused"), 0, "only exit statuses were seen"),
         ("true", "echo ConnectionError: closed; exit 1".to_owned(), 1, "looks like an outage"),
     ];
     for (usual, down, code, text) in cases {
@@ -209,15 +209,15 @@ fn an_outage_excuses_only_output_in_which_every_failure_is_accounted_for() {
 
 #[test]
 #[ignore = "slow tier"]
-fn retries_and_runners_without_results_get_a_warning() {
-    for (output, warning) in [
-        ("1 passed, 1 rerun in 0.10s", "turn off its retries"),
-        ("Test Suites: 1 total", "jest-junit"),
+fn hidden_retries_are_undecided_and_a_runner_without_results_is_named() {
+    for (output, code, warning) in [
+        ("1 passed, 1 rerun in 0.10s", 3, "turn off the runner's retries"),
+        ("Test Suites: 1 total", 0, "jest-junit"),
     ] {
         expect(
             &suite(&format!("echo '{output}'")),
-            &format!("{CALM} -- bash suite.sh"),
-            0,
+            &format!("{CALM} -v -- bash suite.sh"),
+            code,
             &[warning],
         );
     }

@@ -62,7 +62,12 @@ fn a_run_and_a_comparison_show_their_results() {
     run(&dir, compare, &[], 0);
     let comparison = Screen {
         page: "both/latest/comparison.html",
-        texts: &["raft stayed linearizable", "eventual", "guarantees that were tested"],
+        texts: &[
+            "raft stayed linearizable",
+            "eventual",
+            "guarantees that it claims",
+            "consistency: observed",
+        ],
         figures: &[".tradeoffs"],
     };
     assert_shows(&mut browser, &dir, &comparison);

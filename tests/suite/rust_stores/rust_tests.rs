@@ -590,7 +590,7 @@ fn a_failure_to_recover_counts_only_if_real_time_confirms_it() {
     let test = test.options(&format!("--out '{}'", dir.path().display()));
     if let Err(panic) = catch_unwind(AssertUnwindSafe(|| test.run())) {
         let message: &String = panic.downcast_ref().unwrap();
-        assert!(message.starts_with("UNKNOWN") && message.contains("`std::time`"), "{message}");
+        assert!(message.starts_with("UNKNOWN") && message.contains("not virtual"), "{message}");
     }
 }
 

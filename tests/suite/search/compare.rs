@@ -170,7 +170,7 @@ fn a_quorum_sweep_fits_80_columns_and_verbose_adds_the_details() {
         "{summary}"
     );
     assert!(
-        summary.contains("anomalies  eventual: ") && summary.contains("gentle load"),
+        summary.contains("anomalies  eventual: ") && summary.contains("has challenged"),
         "{summary}"
     );
     // One replica can reject a compare-and-set, but that serves no write. No run has tried to break

@@ -10,6 +10,7 @@ use crate::support::{CommandOutput, TestDir};
 /// A test runner. From its third execution on, which is the first of the workload, the tests in
 /// the file `broken` fail. The fourth execution hangs if there is a file `hang`.
 const SUITE: &str = r#"
+bash -c ': </dev/tcp/${RASHOMON_NODES/://}'
 [ $RASHOMON_COMMAND_NUMBER -gt 2 ] && broken=$(cat broken)
 [ $RASHOMON_COMMAND_NUMBER = 4 ] && [ -e hang ] && exec sleep 1000
 cases='<testcase classname="t" name="test_fine"/>'
@@ -122,7 +123,8 @@ fn a_known_test_hides_nothing_about_the_other_tests() {
     ] {
         let dir = TestDir::new();
         let script = format!(
-            r#"cases="<testcase name='a'/><testcase name='b'/>"
+            r#"bash -c ': </dev/tcp/${{RASHOMON_NODES/://}}'
+            cases="<testcase name='a'/><testcase name='b'/>"
             [ $RASHOMON_COMMAND_NUMBER -gt 2 ] && cases="{}{other_case}"
             echo "<testsuite>$cases</testsuite>" >"$RASHOMON_JUNIT""#,
             fails("a", "lost")

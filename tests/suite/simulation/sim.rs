@@ -258,14 +258,16 @@ fn merged_shards_match_an_unsharded_search() {
         sim(&dir, &[&seeds[..], &["--out=parts", "--shard", shard]].concat());
     }
     let partial = dir.rashomon(&["merge", "parts"]);
-    assert!(partial.stderr.contains("incomplete: shard 2/3"), "{}", partial.full_output());
+    assert!(partial.stdout.contains("incomplete: shard 2/3"), "{}", partial.full_output());
     sim(&dir, &[&seeds[..], &["--out=parts", "--shard=2/3"]].concat());
     let merged = json(dir.rashomon(&["merge", "parts", "--json"]));
-    for part in ["verdict", "coverage", "violations", "unknown", "replay", "untested", "warnings"] {
+    for part in ["verdict", "coverage", "untested", "warnings"] {
         assert_eq!(merged[part], whole[part], "{part}");
     }
-    for part in ["cause", "violations", "first"] {
-        let [merged, whole] = [&merged, &whole].map(|summary| &summary["kinds"][0][part]);
+    // The merged shards are a campaign, which counts its violations instead of listing their seeds.
+    assert_eq!(merged["violations"], whole["violations"].as_array().unwrap().len());
+    for part in ["/cause", "/violations", "/first/seed"] {
+        let [merged, whole] = [&merged, &whole].map(|it| it["kinds"][0].pointer(part).unwrap());
         assert!(merged == whole && !whole.is_null(), "{part}: {merged}, {whole}");
     }
 }

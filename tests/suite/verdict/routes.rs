@@ -77,7 +77,11 @@ fn assert_routes_agree(dir: &TestDir, case: &str) -> String {
         name => name.to_owned(),
     };
     let as_planned = |arguments: &str| {
-        let planned = vec!["--model", &model, "--guarantees", &guarantees];
+        let mut planned = vec!["--model", &model];
+        // Naming the default would ask a collection for a guarantee that it cannot be checked for.
+        if guarantees != "linearizable" {
+            planned.extend(["--guarantees", &guarantees]);
+        }
         check(dir, &[words(arguments), planned].concat(), history)
     };
     let [moved, others @ .., binary] = &as_planned("h.jsonl - h.jsonl.gz h.json h.edn h.rash")[..]

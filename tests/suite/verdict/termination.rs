@@ -153,7 +153,7 @@ fn random_faults_do_not_say_each_time_that_a_store_has_no_leader() {
     let (dir, mocks) = (TestDir::new(), [(); 2].map(|()| Mock::start(Behaviour::Correct)));
     Mock::describe(&mocks.each_ref(), &dir, Faults::Ineffective);
     let run = dir.rashomon(&words(
-        "test --store store.toml --time-limit 4s --rate 40 --concurrency 1 --nemesis kill --seed 1",
+        "test -v --store store.toml --time-limit 4s --rate 40 --concurrency 1 --nemesis kill --seed 1",
     ));
     assert!(run.stdout.contains("aimed at the leader"), "{}", run.full_output());
     assert!(run.stdout.contains("`[leader]`"), "{}", run.full_output());

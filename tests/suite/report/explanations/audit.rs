@@ -91,7 +91,7 @@ fn accesses(operation: &Operation<'_>, is_read: bool) -> Vec<(Option<Value>, Val
 type Rule = fn(&Audit<'_>, &[&str]) -> bool;
 
 /// The forms of sentence. The first one that matches applies.
-const SENTENCES: [(&str, Rule); 19] = [
+const SENTENCES: [(&str, Rule); 21] = [
     ("{} served the request, and no fault affected it then.", |it, c| it.is_unaffected(c[0])),
     ("{} was sent the request, and no fault affected it then.", |it, c| it.is_unaffected(c[0])),
     ("{} served the request: it {}.", |it, c| {
@@ -124,6 +124,12 @@ const SENTENCES: [(&str, Rule); 19] = [
                 && it.missed_writes().iter().any(returns)
         })
     }),
+    ("{} is behind on {}, and lacks writes from {} s on.", |it, c| {
+        !it.missed_writes_at(c).is_empty()
+    }),
+    ("{} is behind on {}, and lacks writes from {} s on, when it {}.", |it, c| {
+        it.missed_writes_at(c).iter().any(|write| it.holds(c[0], c[3], write))
+    }),
     ("No fault was active at that time.", |it, _| {
         it.operations
             .iter()
@@ -155,12 +161,19 @@ impl<'a> Audit<'a> {
     /// Returns the forms of the sentences in `cause`, or the first claim without evidence.
     pub(super) fn check(&self, cause: &Cause) -> Result<Vec<&'static str>, String> {
         let mut forms = Vec::new();
+        let mut audit = Audit { case: self.case, operations: self.operations.clone() };
         for statement in &cause.because {
             let text = &statement.text;
             let matching =
                 SENTENCES.iter().find_map(|(form, rule)| Some((form, rule, captures(form, text)?)));
             match matching {
-                Some((form, rule, parts)) if rule(self, &parts) => forms.push(*form),
+                Some((form, rule, parts)) if rule(&audit, &parts) => {
+                    forms.push(*form);
+                    // The next sentence is about the write that the replica lacks.
+                    if form.contains("is behind") {
+                        audit.operations.extend(self.missed_writes_at(&parts));
+                    }
+                }
                 _ => return Err(format!("the history does not show: {text}")),
             }
             let roles = ["former leader", "not a known leader", "last known"];
@@ -170,6 +183,21 @@ impl<'a> Audit<'a> {
             Some(suspect) => Err(format!("nothing in the history suggests {}", suspect.name)),
             None => Ok(forms),
         }
+    }
+
+    /// Returns the writes from the time `parts[2]` whose value the last read of its key at the node `parts[0]`
+    /// did not return.
+    fn missed_writes_at(&self, parts: &[&str]) -> Vec<Operation<'a>> {
+        let is_missed = |(key, value): &(Option<Value>, Value)| {
+            let reads = self.case.history.operations().filter(|it| it.node() == Some(parts[0]));
+            let last =
+                reads.flat_map(|read| accesses(&read, true)).filter(|it| it.0 == *key).last();
+            last.is_some_and(|(_, found)| {
+                !contains(&found, value) || value.is_nil() && !found.is_nil()
+            })
+        };
+        let writes = self.case.history.operations().filter(|it| is_at(start(it), parts[2]));
+        writes.filter(|write| accesses(write, false).iter().any(is_missed)).collect()
     }
 
     /// Returns whether the history has what a kind of bug needs in order to occur.
