@@ -161,6 +161,8 @@ fn fault_commands_inject_faults_into_external_nodes() {
     let _started = PidFileGuard(dir.path().join("pid"));
     let requests = read(&dir, "store.toml");
     let requests = requests.split_once("[read]").expect("a [read] table").1;
+    // A mismatch would show the data loss before any read does.
+    let (requests, _) = requests.split_once("[cas]").expect("a [cas] table");
     let commands = format!(
         "[faults]\npause = \"kill -STOP $(cat pid)\"\nresume = \"kill -CONT $(cat pid)\"\n\
          kill = \"kill -9 $(cat pid)\"\n\
@@ -172,7 +174,7 @@ fn fault_commands_inject_faults_into_external_nodes() {
         ("at 0.3s pause n1; at 2s resume", 0, "operations are linearizable"),
         // The schedule has no restart, so the node stays down until the final reads. After an
         // earlier restart, new writes could hide the data loss.
-        ("at 1s kill n1", 1, "cannot be linearized"),
+        ("at 1s kill n1", 1, "read nil"),
     ] {
         let arguments = ["test", "--store", "mine.toml", "--time-limit", "3s", "--schedule", steps];
         let run = dir.rashomon(&arguments);

@@ -177,11 +177,11 @@ fn a_check_that_saw_a_wrong_answer_is_neither_an_outage_nor_a_pass() {
         |error: &str| format!("printf 'Traceback (most recent call last):\\n  File\\n{error}'");
     let cases = [
         (passes, asserts("14 == 20"), 3, "the compared values show none"),
-        (passes, asserts("503 == 200"), 0, "no passing execution spanned a kill"),
+        (passes, asserts("503 == 200"), 0, "note no passing execution spanned a kill"),
         (passes, skips("found 6 of 20"), 3, "found 6 of 20 (reported as skipped"),
-        (passes, skips("refused"), 0, "no passing execution spanned a kill"),
+        (passes, skips("refused"), 0, "note no passing execution spanned a kill"),
         ("true", raises("AssertionError: lost"), 3, "lost (its output ends in this error)"),
-        ("true", raises("OSError: refused"), 0, "only exit statuses were seen"),
+        ("true", raises("OSError: refused"), 0, "note only exit statuses were seen"),
         ("true", "echo ConnectionError: closed; exit 1".to_owned(), 1, "looks like an outage"),
     ];
     for (usual, down, code, text) in cases {

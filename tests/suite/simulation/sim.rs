@@ -260,14 +260,18 @@ fn merged_shards_match_an_unsharded_search() {
     let partial = dir.rashomon(&["merge", "parts"]);
     assert!(partial.stdout.contains("incomplete: shard 2/3"), "{}", partial.full_output());
     sim(&dir, &[&seeds[..], &["--out=parts", "--shard=2/3"]].concat());
-    let merged = json(dir.rashomon(&["merge", "parts", "--json"]));
+    let mut merged = json(dir.rashomon(&["merge", "parts", "--json"]));
     for part in ["verdict", "coverage", "untested", "warnings"] {
         assert_eq!(merged[part], whole[part], "{part}");
     }
     // The merged shards are a campaign, which counts its violations instead of listing their seeds.
     assert_eq!(merged["violations"], whole["violations"].as_array().unwrap().len());
-    for part in ["/cause", "/violations", "/first/seed"] {
-        let [merged, whole] = [&merged, &whole].map(|it| it["kinds"][0].pointer(part).unwrap());
+    let undecided = whole["unknown"].as_array().unwrap().len() as u64;
+    assert_eq!(merged["unknown"], undecided + whole["untested"].as_u64().unwrap());
+    // Only the shards have saved their example. Its command replays it.
+    merged["kinds"][0]["first"].as_object_mut().unwrap().remove("run").expect("a saved run");
+    for part in ["cause", "violations", "first"] {
+        let [merged, whole] = [&merged, &whole].map(|summary| &summary["kinds"][0][part]);
         assert!(merged == whole && !whole.is_null(), "{part}: {merged}, {whole}");
     }
 }

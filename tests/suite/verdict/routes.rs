@@ -13,6 +13,7 @@ use flate2::write::GzEncoder;
 use rashomon_checker::internal::history::event::{Event, EventType, Process};
 use rashomon_checker::internal::history::read::read_file;
 use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
+use rashomon_checker::verdict::subject::Subject;
 use rashomon_harness::internal::events::fault_log;
 use rashomon_harness::internal::plan::file::Claims;
 use rashomon_harness::plan::WorkloadName;
@@ -79,7 +80,7 @@ fn assert_routes_agree(dir: &TestDir, case: &str) -> String {
     let as_planned = |arguments: &str| {
         let mut planned = vec!["--model", &model];
         // Naming the default would ask a collection for a guarantee that it cannot be checked for.
-        if guarantees != "linearizable" {
+        if guarantees != "linearizable" || !matches!(model.parse(), Ok(Subject::Collection(_))) {
             planned.extend(["--guarantees", &guarantees]);
         }
         check(dir, &[words(arguments), planned].concat(), history)
