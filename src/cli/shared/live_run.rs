@@ -19,6 +19,7 @@ use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::run::{Finished, Runner, RunnerError};
 use rashomon_harness::system::System;
 use rashomon_nemesis::internal::os::shortage::Shortage;
+use rashomon_report::internal::document::look::Detail;
 use rashomon_report::internal::run::terminal::run_summary::format_run;
 use rashomon_report::save;
 use rashomon_search::triage::record::Ending;
@@ -29,7 +30,7 @@ use super::signals::Signals;
 use crate::cli::campaign::write_junit;
 use crate::cli::setup::heal;
 use crate::cli::{
-    fail, is_quiet, look, plain_look, print, print_error, print_results, write_stderr,
+    fail, is_quiet, look, plain_look, print, print_error, print_results, verbosity, write_stderr,
 };
 use crate::exit::Exit;
 
@@ -130,19 +131,26 @@ pub(crate) fn report_run(
 
 /// Prints the warnings of a run whose own summary is not printed, as in a campaign. Each kind of
 /// warning is printed once per store. A hunt varies the store's settings, and gives each run more
-/// faults than it has time for, so only its summary says what was tested.
+/// faults than it has time for, so only its summary says what was tested. With `--verbose`, any other
+/// campaign also says what its stores leave out.
 pub(crate) fn print_new_warnings(results: &Results, is_hunt: bool) {
     static PRINTED: Mutex<BTreeSet<(String, NoteKind, Option<String>)>> =
         Mutex::new(BTreeSet::new());
     let (store, seed) = (as_given(&results.plan.store), results.plan.seed);
     let without_settings = store.split(':').next().unwrap_or(store);
     let is_walk = is_hunt && !results.coverage.faults.is_empty();
-    let warnings = results.notes.iter().filter(|note| note.is_warning());
-    for warning in warnings.filter(|warning| !is_walk || !warning.kind.is_about_coverage()) {
+    let shows_scope = !is_hunt && verbosity() == Detail::Verbose;
+    for note in &results.notes {
+        let (label, subject) = match note.kind {
+            kind if is_walk && kind.is_about_coverage() => continue,
+            _ if note.is_warning() => ("warning", note.name.clone()),
+            NoteKind::Scope if shows_scope => ("note", Some(note.text.clone())),
+            _ => continue,
+        };
         let owner = if is_hunt { without_settings } else { store };
-        let key = (owner.to_owned(), warning.kind, warning.name.clone());
+        let key = (owner.to_owned(), note.kind, subject);
         if PRINTED.lock().insert(key) {
-            print_stderr!("warning: {store}, seed {seed}: {}", warning.text);
+            print_stderr!("{label}: {store}, seed {seed}: {}", note.text);
         }
     }
 }

@@ -77,8 +77,11 @@ fn every_command_narrows_its_defaults_to_an_external_store_without_cas() {
         ("again runs/latest --verbose".to_owned(), &[no_cas]),
         (format!("compare tables.toml {size}"), &["got writes for compare-and-sets"]),
         (format!("compare program.toml {size}"), &["got writes for compare-and-sets"]),
-        (format!("campaign --store program.toml --seeds 1..1 {size}"), &[]),
-        (format!("campaign --store tables.toml --seeds 1..1 {size}"), &["one run at a time"]),
+        (format!("campaign --store program.toml --seeds 1..1 {size}"), &[no_cas]),
+        (
+            format!("campaign --store tables.toml --seeds 1..1 {size}"),
+            &[no_cas, "one run at a time"],
+        ),
     ] {
         assert_output(&rashomon(&dir, &line), 0, notes);
     }
