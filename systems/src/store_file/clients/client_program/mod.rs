@@ -4,6 +4,9 @@
 //! If a program exits, hangs or prints an invalid response, it is restarted. Its operation is then
 //! indeterminate, or failed if it is a read. A restart begins a new session, because the program
 //! may have kept state, such as a position in a log.
+//!
+//! A program that only answers late is kept if that is safe, and replaces the next one that times out.
+//! Otherwise a slow store would cost a start for each request.
 
 pub(crate) mod process;
 mod protocol;
@@ -45,6 +48,9 @@ use process::{ClientProcess, Failure, StartTime};
 /// Number of errors in a row after which a client is taken to be unable to do the final reads.
 pub(super) const MAX_FINAL_READ_ERRORS: u32 = 5;
 
+/// The workloads that only read and write values.
+const STATELESS_WORKLOADS: [&str; 4] = ["register", "delete", "set", "counter"];
+
 /// The client program processes that belong to one client: one process for each distinct command.
 /// A command with a placeholder such as `{address}` differs for each node.
 pub(crate) struct ClientProcesses {
@@ -85,8 +91,17 @@ struct Program {
     endpoint: Endpoint,
     arguments: Vec<OsString>,
     process: Option<ClientProcess>,
+    /// The processes that timed out. Each task returns its process if the response comes after all.
+    late: JoinSet<Option<ClientProcess>>,
     /// Incremented whenever the program may have lost its position in a log.
     session: u64,
+}
+
+impl Program {
+    /// Returns a process that timed out, and has responded since.
+    fn take_recovered_process(&mut self) -> Option<ClientProcess> {
+        std::iter::from_fn(|| self.late.try_join_next()).find_map(|ended| ended.ok().flatten())
+    }
 }
 
 /// Client processes that were started before the workload. Starting many at once takes seconds on a
@@ -187,7 +202,14 @@ impl ClientProcesses {
             let command = self.shell.command(endpoint, &self.endpoints);
             let arguments: Vec<OsString> = command.as_std().get_args().map(Into::into).collect();
             self.programs.iter().position(|it| it.arguments == arguments).unwrap_or_else(|| {
-                self.programs.push(Program { endpoint, arguments, process: None, session: 0 });
+                let late = JoinSet::new();
+                self.programs.push(Program {
+                    endpoint,
+                    arguments,
+                    process: None,
+                    late,
+                    session: 0,
+                });
                 self.programs.len() - 1
             })
         })
@@ -237,7 +259,8 @@ impl ClientProcesses {
         };
         // Restart the client program immediately, so that it is ready for the next operation. If
         // the restart fails, the next operation reports the error.
-        self.programs[index].process = self.start_process(index).ok();
+        let recovered = self.programs[index].take_recovered_process();
+        self.programs[index].process = recovered.or_else(|| self.start_process(index).ok());
         self.programs[index].session += 1;
         self.restarts += 1;
         let why = failure.error.clone();
@@ -248,7 +271,8 @@ impl ClientProcesses {
         if self.workload.is_read(operation) { Attempt::Refused(why) } else { Attempt::Unsure(why) }
     }
 
-    /// Sends `operation` to a program, and parses its response. On an error, the process is killed.
+    /// Sends `operation` to a program, and parses its response. On an error, the process is killed
+    /// or set aside.
     async fn exchange(
         &mut self,
         index: usize,
@@ -277,13 +301,27 @@ impl ClientProcesses {
             self.unverified_ends -= unverified;
         }
         process.take_ignored().into_iter().for_each(|failure| self.report(failure));
-        let (attempt, node) = response?;
+        let (attempt, node) = match response {
+            Ok(response) => response,
+            Err(failure) => {
+                if failure.kind == ProblemKind::ProgramTimedOut && self.is_stateless() {
+                    self.programs[index].late.spawn(process.await_late(self.request_id, timeout));
+                }
+                return Err(failure);
+            }
+        };
         self.reported_node = node;
         self.programs[index].process = Some(process);
         Ok(match attempt {
             Attempt::Done(value) => Attempt::Done(self.written.with_written_fractions(&value)),
             other => other,
         })
+    }
+
+    /// Returns whether a response leaves a program with nothing, such as a lock, that its next client
+    /// would inherit.
+    fn is_stateless(&self) -> bool {
+        self.workload.custom().is_none() && STATELESS_WORKLOADS.contains(&self.workload.name)
     }
 
     fn request(&self, operation: &Operation) -> Json {

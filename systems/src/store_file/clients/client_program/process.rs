@@ -171,7 +171,7 @@ impl ClientProcess {
 
     /// Sends a `request` with its `id`, and returns the response as interpreted by `parse`. The
     /// first `start_allowance` of the program's life does not count towards `timeout`. After a
-    /// failure, the process must not be used again.
+    /// failure, the process must not be used again, except through [`Self::await_late`].
     pub(super) async fn exchange<T>(
         &mut self,
         id: u64,
@@ -229,6 +229,21 @@ impl ClientProcess {
         self.echoes_ids |= has_id;
         self.answered = Some(id);
         Ok(response)
+    }
+
+    /// Waits up to `grace` for the response to the request `id`, which has timed out. Returns the
+    /// process if it came, and if all responses so far had ids.
+    pub(super) async fn await_late(mut self, id: u64, grace: Duration) -> Option<Self> {
+        if self.has_unverified_responses() || self.answered == Some(id) {
+            return None;
+        }
+        let line = self.next_response(tokio::time::Instant::now() + grace).await?;
+        if ResponseHeader::of(&line)?.in_reply_to != Some(id) {
+            return None;
+        }
+        self.echoes_ids = true;
+        self.answered = Some(id);
+        Some(self)
     }
 
     /// Returns the failure for a repeated response that was recognised by its id, and ignored.
