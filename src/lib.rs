@@ -50,7 +50,7 @@ mod exit; // The exit codes.
 pub mod prelude; // What a user's test imports.
 mod doctor; // Probes this machine.
 mod simulated_runs; // Connects the campaign runner to the simulator.
-mod compare; // Simulates comparisons, and rebuilds them from their files.
+mod compare; // The files of a comparison, and its simulated runs.
 mod serve; // The server behind `rashomon serve`.
 mod zoo; // Searches for the planted bugs.
 mod cli; // The subcommands and their flags.

@@ -1,10 +1,11 @@
-//! Rebuilds a comparison from its directory.
+//! Rebuilds a comparison that has no log.
 //!
 //! `comparison.json` lacks the data of the charts, so the figures are computed again from the runs.
 //! A simulated comparison keeps only its first seed, so its other runs are simulated again.
 
-use std::fs;
+use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
+use std::{fs, thread};
 
 use anyhow::{Context, anyhow, bail};
 use rashomon_checker::VerdictKind;
@@ -16,9 +17,10 @@ use rashomon_harness::judge::Judged;
 use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_search::comparison::Comparison;
-use rashomon_search::comparison::measured_run::{Challenges, MeasuredRun};
+use rashomon_search::comparison::measured_run::{MeasuredRun, SeedRuns};
 use rashomon_search::comparison::plan::{Mode, SharedPlan};
 use rashomon_search::comparison::summary::{Candidate, StoreSummary};
+use rashomon_search::pool;
 use rashomon_simulator::Simulated;
 use rashomon_simulator::internal::scenario::file::ScenarioFile;
 use rashomon_simulator::internal::scenario::tuning::Tuning;
@@ -26,11 +28,13 @@ use rashomon_simulator::internal::system::Stores;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
-use super::{DATA_FILE, FurtherRuns, simulate_all};
+use super::DATA_FILE;
+use super::measurements::run_in;
+use super::simulated::Simulation;
 
 /// The fields of `comparison.json` that identify its runs.
 #[derive(Deserialize)]
-pub(crate) struct StoredComparison {
+pub(crate) struct Unlogged {
     manner: Mode,
     plan: SharedPlan,
     digest: String,
@@ -67,7 +71,7 @@ struct StoredRun {
     directory: Option<PathBuf>,
 }
 
-impl StoredComparison {
+impl Unlogged {
     /// Reads the comparison in the directory `place`.
     pub(crate) fn read(place: &Path) -> anyhow::Result<Self> {
         let path = place.join(DATA_FILE);
@@ -76,22 +80,17 @@ impl StoredComparison {
         let stored = migrate::from_json(&json, migrate::comparison::upgrade);
         let mut stored: Self = stored.map_err(|error| failed(&error))?;
         let plan = &stored.plan;
-        let is_possible = (1.0..=3_600.0).contains(&plan.time_limit_s)
-            && (0.01..=100_000.0).contains(&plan.rate)
-            && (1..=100_000).contains(&plan.runs)
-            && plan.nodes > 0
-            && !stored.standings.is_empty();
-        if !is_possible {
+        if !plan.is_possible() || stored.standings.is_empty() {
             return Err(failed(&"no `rashomon compare` command has this plan"));
         }
-        migrate::comparison::upgrade_digest(&mut stored.digest, &|spell| plan.digest_with(spell));
+        // Such a digest covers all operations.
+        let whole = |spell| plan.digest_with(spell, usize::MAX);
+        migrate::comparison::upgrade_digest(&mut stored.digest, plan.digest(), &whole);
         Ok(stored)
     }
 
-    /// Names the stores that were compared.
-    pub(crate) fn title(&self) -> String {
-        let names = Vec::from_iter(self.standings.iter().map(|store| store.name.as_str()));
-        format!("comparison of {}", names.join(" and "))
+    pub(super) fn store_names(&self) -> impl Iterator<Item = &str> {
+        self.standings.iter().map(|store| store.name.as_str())
     }
 
     /// Returns the worst verdict of any store, which is at least UNKNOWN if runs are missing.
@@ -131,26 +130,37 @@ impl StoredComparison {
         if self.plan.digest() != self.digest {
             bail!("some runs are not stored, and this build would simulate others");
         }
-        let mut candidates = Vec::new();
+        let threads = thread::available_parallelism().map_or(1, usize::from);
+        let mut summaries = Vec::new();
         for store in &self.standings {
             let profile = Stores.profile(&store.name, store.nodes)?;
             let claimed = profile.guarantees.clone().for_cluster_size(store.nodes);
             let expect = store.guarantees.clone().filter(|stored| *stored != claimed);
-            candidates.push(Candidate {
-                profile,
-                nodes: store.nodes,
-                expect,
-                client_programs: None,
-            });
+            let candidate =
+                Candidate { profile, nodes: store.nodes, expect, client_programs: None };
+            let simulation = Simulation {
+                shared: &self.plan,
+                candidate: &candidate,
+                has_contention: !store.contention_runs.is_empty(),
+                has_deletion: !store.deletion_runs.is_empty(),
+                has_probe: store.visibility.is_some(),
+                tuning: if self.has_random_settings { Tuning::Unmarked } else { Tuning::Default },
+            };
+            let mut summary = StoreSummary::new(&candidate, self.plan.workload);
+            let simulate = |seed| simulation.run(seed, None);
+            let add = |simulated: anyhow::Result<(SeedRuns, _)>| match simulated {
+                Ok((runs, _)) => {
+                    summary.add(runs);
+                    ControlFlow::Continue(())
+                }
+                Err(error) => ControlFlow::Break(error),
+            };
+            let ended = pool::ordered(threads, self.plan.seeds(), || false, simulate, add);
+            if let ControlFlow::Break(error) = ended {
+                return Err(error);
+            }
+            summaries.push(summary.finished(&self.plan));
         }
-        let further = FurtherRuns {
-            contention: self.standings.iter().any(|store| !store.contention_runs.is_empty()),
-            deletion: self.standings.iter().any(|store| !store.deletion_runs.is_empty()),
-            probe: self.standings.iter().any(|store| store.visibility.is_some()),
-        };
-        let tuning = if self.has_random_settings { Tuning::Unmarked } else { Tuning::Default };
-        let simulated = simulate_all(&self.plan, &candidates, None, further, tuning);
-        let (mut summaries, _) = simulated?;
         for (summary, stored) in summaries.iter_mut().zip(&self.standings) {
             let lines = summary
                 .runs
@@ -185,28 +195,25 @@ impl StoredSummary {
                 let other = others.iter().find(|other| other.seed == run.seed);
                 other.map(|other| other.load(&self.name, place)).transpose()
             };
-            let challenges = Challenges {
-                contention: load_same_seed(&self.contention_runs)?,
-                deletion: load_same_seed(&self.deletion_runs)?,
-            };
             let summary = summary.get_or_insert_with(|| {
                 let guarantees =
                     self.guarantees.as_ref().unwrap_or(&judged.results.plan.guarantees);
                 StoreSummary::named(&self.name, self.nodes, guarantees.clone(), workload)
             });
             let probe = ProbeLog::read(&RunDir::open(&judged.results.run))?;
-            summary.add_with_challenges(MeasuredRun::new(judged), &challenges);
-            summary.add_probe(probe.as_ref());
+            summary.add(SeedRuns {
+                measured: MeasuredRun::new(judged, probe.as_ref()),
+                contention: load_same_seed(&self.contention_runs)?.map(Into::into),
+                deletion: load_same_seed(&self.deletion_runs)?.map(Into::into),
+            });
         }
         Ok(summary.with_context(|| format!("{} has no runs", self.name))?.finished(shared))
     }
 }
 
 impl StoredRun {
-    /// Returns the run's directory, if it is still in `place`, which may have been moved.
     fn directory_in(&self, place: &Path) -> Option<PathBuf> {
-        let directory = place.join(self.directory.as_ref()?.file_name()?);
-        RunDir::open(&directory).results().is_file().then_some(directory)
+        run_in(place, self.directory.as_ref()?)
     }
 
     fn load(&self, store: &str, place: &Path) -> anyhow::Result<Judged> {

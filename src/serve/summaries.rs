@@ -17,7 +17,8 @@ use rashomon_search::campaign::summary::Summary;
 use rashomon_search::triage::record::Ending;
 
 use crate::compare;
-use crate::compare::stored::StoredComparison;
+use crate::compare::saved::SavedComparison;
+use crate::compare::setup::Setup;
 
 /// The name under which a directory's page is served or exported. Its own `index.html` may be
 /// missing or out of date, and the home page needs that name.
@@ -25,10 +26,16 @@ pub(super) const PAGE_NAME: &str = "summary.html";
 
 /// Returns whether `directory` holds a campaign, a hunt or a comparison.
 pub(super) fn is_in(directory: &Path) -> bool {
-    !logs_in(directory).is_empty() || directory.join(compare::DATA_FILE).is_file()
+    !logs_in(directory).is_empty() || SavedComparison::is_in(directory)
 }
 
-/// Returns the directories with the logs of the campaign or hunt in `directory`: that directory
+/// Reads the comparison in `directory`. Returns `None` if it holds a campaign or a hunt.
+fn read_comparison(directory: &Path) -> Option<anyhow::Result<SavedComparison>> {
+    let logs = logs_in(directory);
+    logs.iter().all(|log| Setup::is_in(log)).then(|| SavedComparison::read(directory, &logs))
+}
+
+/// Returns the directories with the logs of the runs in `directory`: that directory
 /// itself, or its subdirectories if they all hold shards of one plan.
 pub(super) fn logs_in(directory: &Path) -> Vec<PathBuf> {
     if Loaded::is_in(directory) {
@@ -58,27 +65,29 @@ pub(super) fn row(run: &str, at: u64, directory: &Path) -> Campaign {
         rows: Vec::new(),
         kinds: Vec::new(),
     };
-    let row = if !logs_in(directory).is_empty() {
-        read_campaign(directory).map(|(stored, summary, view)| Campaign {
+    let row = match read_comparison(directory) {
+        Some(saved) => saved.map(|saved| without_seeds(saved.verdict().into(), saved.title())),
+        None => read_campaign(directory).map(|(stored, summary, view)| Campaign {
             verdict: view.verdict,
             sentence: format!("{}: {}; {}", view.title, view.headline, view.sentence),
             ..Campaign::of(run.to_owned(), at, &stored.plan, &stored.records(), &summary)
-        })
-    } else {
-        StoredComparison::read(directory)
-            .map(|stored| without_seeds(stored.verdict().into(), stored.title()))
+        }),
     };
     row.unwrap_or_else(|error| without_seeds(Ending::Unknown, short(&error.to_string())))
 }
 
 /// Returns the page of `directory`.
 pub(super) fn page(directory: &Path) -> Option<String> {
-    if logs_in(directory).is_empty() {
-        let page = Some(directory.join(compare::PAGE_FILE)).filter(|page| !page.is_symlink());
-        let rebuilt = || StoredComparison::read(directory).ok()?.rebuild(directory).ok();
-        return fs::read_to_string(page?)
-            .ok()
-            .or_else(|| Some(page::render(&rebuilt()?, directory)));
+    if let Some(saved) = read_comparison(directory) {
+        let file = Some(directory.join(compare::PAGE_FILE)).filter(|page| !page.is_symlink());
+        let written = || fs::read_to_string(file.as_ref()?).ok();
+        let rebuilt =
+            || Some(page::render(&saved.as_ref().ok()?.rebuild(directory).ok()?, directory));
+        // A log may have grown since the page was written. Without one, rebuilding may simulate.
+        return match saved {
+            Ok(SavedComparison::Logged(_)) => rebuilt().or_else(written),
+            _ => written().or_else(rebuilt),
+        };
     }
     let (stored, _, view) = read_campaign(directory).ok()?;
     Some(render_page(directory, &view, &stored, Stage::Finished))

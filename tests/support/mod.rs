@@ -111,6 +111,13 @@ impl TestDir {
         fs::canonicalize(self.path().join("runs/latest")).expect("runs/latest exists")
     }
 
+    /// Leaves the latest comparison as earlier releases stored one: without its log.
+    pub(crate) fn remove_comparison_log(&self) {
+        for name in ["comparison-plan.json", "campaign.json", "runs.jsonl"] {
+            std::fs::remove_file(self.latest_run().join(name)).expect("the comparison has a log");
+        }
+    }
+
     pub(crate) fn write(&self, name: &str, contents: impl AsRef<[u8]>) -> PathBuf {
         let path = self.path().join(name);
         fs::write(&path, contents).expect("the test directory is writable");

@@ -202,6 +202,7 @@ impl<'a> CampaignExecutor<'a> {
         let run = catch_unwind(AssertUnwindSafe(|| match work {
             JobKind::Sim(settings) => Some(settings.run(&part.cell, slot.seed)),
             JobKind::Custom(run) => Some(run(&part.cell, slot.seed)),
+            JobKind::Compared(run) => run(slot.seed, &self.environment),
             JobKind::Live(store, request) => {
                 match build_live_run_plan(&**store, request, slot.seed) {
                     Ok(plan) => self.run_with_evidence(&part.cell, &**store, &plan),

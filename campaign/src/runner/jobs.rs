@@ -27,6 +27,7 @@ use rashomon_search::hunt::walk::simulated::SimulatedRun;
 use rashomon_search::triage::evidence::Line;
 use rashomon_search::triage::record::Cell;
 
+use super::Environment;
 use super::limits::{CampaignLimits, jobs_within_file_limit};
 use super::simulated::SimulatedJob;
 
@@ -58,6 +59,9 @@ impl Job {
 /// Makes the run of a cell with a seed, and returns its line of the log.
 pub type RunSeed = dyn Fn(&Cell, u64) -> Line + Send + Sync;
 
+/// Makes the runs of a compared store with a seed, and returns their line of the log, if they have one.
+pub type CompareSeed = dyn Fn(u64, &Environment<'_>) -> Option<Line> + Send + Sync;
+
 /// The way a job's runs are executed.
 pub enum JobKind {
     /// Runs in the simulator.
@@ -69,6 +73,8 @@ pub enum JobKind {
     /// Runs on real processes, with a workload and faults that `rashomon hunt` chooses for each
     /// seed.
     Hunt(Box<Hunter>),
+    /// One store of a comparison, which has several runs for each seed.
+    Compared(Box<CompareSeed>),
 }
 
 /// A combination that cannot be run.

@@ -52,7 +52,7 @@ pub struct CampaignLimits {
 
 impl CampaignLimits {
     /// Returns the limits of a campaign in `mode` for which the user has set none.
-    pub(crate) fn for_campaign(mode: Mode) -> Self {
+    pub fn for_campaign(mode: Mode) -> Self {
         let cpus = thread::available_parallelism().map_or(1, usize::from);
         // The nodes and clients of a live run use more than one CPU.
         let jobs = match mode {

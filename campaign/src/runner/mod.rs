@@ -1,4 +1,4 @@
-//! Executes the runs of a campaign or a hunt.
+//! Executes the runs of a campaign, a hunt or a comparison.
 //!
 //! This module needs the reports, so it cannot be part of the harness. It parses no flags,
 //! prints nothing and handles no signals: its caller supplies an [`Environment`].

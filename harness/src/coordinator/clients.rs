@@ -1,6 +1,7 @@
 //! Assigns operations to clients, and builds their history entries.
 
 use std::collections::VecDeque;
+use std::iter::Peekable;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,6 +24,7 @@ use crate::plan::streams::{Stream, stream};
 use crate::system::client_state::SessionId;
 use crate::system::missing_operation::MissingOperation;
 use crate::workload::Generator;
+use crate::workload::arrivals::{Arrivals, Planned};
 use crate::workload::name::WorkloadName;
 use crate::workload::script::Script;
 
@@ -57,6 +59,8 @@ pub(super) struct Completion {
 enum OperationSource {
     /// A fixed script, in which each operation has a time and a client.
     Script { script: Script, due: usize, invoked: Vec<usize> },
+    /// A script that generates its operations, and the size of its pool.
+    Steady { arrivals: Box<Peekable<Arrivals>>, pool: Option<u16> },
     /// A generator, whose operations go to idle clients at the plan's rate.
     Generator(Box<PacedGenerator>),
     /// The user's commands, which the live driver runs. There are no clients.
@@ -78,16 +82,43 @@ struct PacedGenerator {
     free: VecDeque<usize>,
 }
 
+/// Returns the client that performs `planned`, given each client's `current` operation.
+///
+/// If the planned client is busy, that is the lowest-numbered idle client of the same node in the
+/// `pool`. A few clients then do most of the work, and have long sessions.
+fn idle_client(
+    planned: &Planned,
+    pool: Option<u16>,
+    current: &[Option<Operation>],
+    nodes: usize,
+    out: &mut EffectQueue,
+) -> Option<usize> {
+    let own = usize::from(planned.client);
+    let others = (own % nodes..pool.map_or(0, usize::from)).step_by(nodes);
+    let client = std::iter::once(own).chain(others).find(|client| current[*client].is_none());
+    if client.is_none() {
+        out.print_detail(|| format!("operation skipped because its client is busy: {planned}"));
+    }
+    client
+}
+
 impl Clients {
     pub(super) fn new(plan: &Plan) -> Self {
         let (source, count) = match &plan.operations {
             _ if plan.workload.commands().is_some() => (OperationSource::Commands, 0),
             Some(script) => {
-                let count = script.clients().max(plan.concurrency);
-                (
-                    OperationSource::Script { script: script.clone(), due: 0, invoked: Vec::new() },
-                    count,
-                )
+                let source = match script.steady_load() {
+                    Some(load) => {
+                        let arrivals = Box::new(load.arrivals().peekable());
+                        OperationSource::Steady { arrivals, pool: script.pool() }
+                    }
+                    None => OperationSource::Script {
+                        script: script.clone(),
+                        due: 0,
+                        invoked: Vec::new(),
+                    },
+                };
+                (source, script.clients().max(plan.concurrency))
             }
             None => {
                 (OperationSource::Generator(Box::new(PacedGenerator::new(plan))), plan.concurrency)
@@ -163,7 +194,7 @@ impl Clients {
     pub(super) fn invoked(&self) -> &[usize] {
         match &self.source {
             OperationSource::Script { invoked, .. } => invoked,
-            OperationSource::Generator(_) | OperationSource::Commands => &[],
+            _ => &[],
         }
     }
 
@@ -179,6 +210,9 @@ impl Clients {
         let at = match &mut self.source {
             OperationSource::Script { script, due, .. } => {
                 script.operations().get(*due).map(|planned| nanoseconds(planned.at))
+            }
+            OperationSource::Steady { arrivals, .. } => {
+                arrivals.peek().map(|planned| nanoseconds(planned.at))
             }
             OperationSource::Generator(paced) => {
                 Some(nanoseconds(paced.next_operation_time(Duration::from_nanos(out.now))))
@@ -196,21 +230,17 @@ impl Clients {
             OperationSource::Commands => return,
             OperationSource::Script { script, due, invoked } => {
                 let planned = &script.operations()[*due];
-                let own = usize::from(planned.client);
                 *due += 1;
-                // If the planned client is busy, use the lowest-numbered idle client of the same
-                // node. A few clients then do most of the work, and have long sessions.
-                let pool =
-                    (own % self.nodes..script.pool().map_or(0, usize::from)).step_by(self.nodes);
-                let mut candidates = std::iter::once(own).chain(pool);
-                let Some(client) = candidates.find(|client| self.current[*client].is_none()) else {
-                    out.print_detail(|| {
-                        format!("operation skipped because its client is busy: {planned}")
-                    });
-                    return self.schedule_next_operation(out);
-                };
+                let client = idle_client(planned, script.pool(), &self.current, self.nodes, out);
+                let Some(client) = client else { return self.schedule_next_operation(out) };
                 invoked.push(*due - 1);
                 (client, planned.operation.clone())
+            }
+            OperationSource::Steady { arrivals, pool } => {
+                let Some(planned) = arrivals.next() else { return };
+                let client = idle_client(&planned, *pool, &self.current, self.nodes, out);
+                let Some(client) = client else { return self.schedule_next_operation(out) };
+                (client, planned.operation)
             }
             OperationSource::Generator(paced) => {
                 let Some(client) = paced.free.pop_front() else {

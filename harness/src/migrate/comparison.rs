@@ -16,14 +16,15 @@ pub fn upgrade(comparison: &mut Value) {
     comparison["has_random_settings"] = has_random_settings.into();
 }
 
-/// Returns the digest of a comparison's inputs, with each schedule as the given function writes it.
+/// Returns the digest of all of a comparison's inputs, with each schedule as the given function writes it.
 pub type DigestWith<'a> = &'a dyn Fn(fn(&str) -> String) -> String;
 
-/// Replaces a `stored` digest of the old verbs with that of the current ones. A digest of other
-/// inputs stays as it is.
-pub fn upgrade_digest(stored: &mut String, digest_with: DigestWith<'_>) {
-    let current = digest_with(str::to_owned);
-    if *stored != current && *stored == digest_with(with_old_verbs) {
+/// Replaces a `stored` digest with the `current` one, if it differs only by the old verbs or by covering
+/// all operations. A digest of other inputs stays as it is.
+pub fn upgrade_digest(stored: &mut String, current: String, digest_with: DigestWith<'_>) {
+    if *stored != current
+        && [str::to_owned, with_old_verbs].into_iter().any(|spell| *stored == digest_with(spell))
+    {
         *stored = current;
     }
 }

@@ -300,9 +300,11 @@ fn a_shard_counts_both_names_of_a_verb_together() {
 #[test]
 fn only_the_digest_of_the_same_inputs_is_converted() {
     let digest_with = |spell: fn(&str) -> String| spell("at 1s power-loss n1");
-    for (stored, expected) in [("at 1s unplug n1", "at 1s power-loss n1"), ("other", "other")] {
+    for (stored, expected) in
+        [("at 1s unplug n1", "current"), ("at 1s power-loss n1", "current"), ("other", "other")]
+    {
         let mut digest = stored.to_owned();
-        comparison::upgrade_digest(&mut digest, &digest_with);
+        comparison::upgrade_digest(&mut digest, "current".into(), &digest_with);
         assert_eq!(digest, expected);
     }
 }

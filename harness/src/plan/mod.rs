@@ -154,8 +154,8 @@ impl Plan {
     /// Returns whether no value is written to a register twice.
     pub(crate) fn has_unique_values(&self) -> bool {
         match &self.operations {
-            Some(script) => script.has_unique_values(),
-            None => {
+            Some(script) if script.steady_load().is_none() => script.has_unique_values(),
+            _ => {
                 self.workload.custom().is_none()
                     && ["register", "delete"].contains(&self.workload.name)
             }

@@ -5,6 +5,7 @@
 //! after a few hundred operations. Only a few keys are active at a time, so that clients contend
 //! for them. To add a workload, define a [`Workload`] in a new file and list it in [`ALL`].
 
+pub mod arrivals;
 pub mod commands;
 pub mod custom;
 pub mod key_pool;

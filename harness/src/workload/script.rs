@@ -8,40 +8,41 @@
 //! An operation is skipped if its client is still busy when it is due, unless the script has a line
 //! such as `pool 250`. The run then has that many clients, and hands the operation to an idle
 //! client of the same node. The operation is skipped only if all clients of that node are busy.
+//!
+//! In place of the operations, a script may have one line that says how to generate them. See
+//! [`SteadyLoad`].
 
 use std::fmt;
 use std::str::FromStr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use rashomon_nemesis::internal::language::duration::{DurationError, parse_duration};
-use rashomon_nemesis::internal::language::syntax::TextDuration;
 use rustc_hash::FxHashSet;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::operation::{Operation, OperationError, Outcome};
+use crate::operation::OperationError;
+use crate::workload::arrivals::{Arrivals, CLIENTS_MAX, Load, Planned, SteadyLoad, Variations};
 use crate::workload::name::WorkloadName;
 
-/// An operation with its scheduled time and client.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Planned {
-    /// Invocation time, measured from the start of the run.
-    pub at: Duration,
-    /// Index of the client, starting at 0.
-    pub client: u16,
-    /// The operation to perform.
-    pub operation: Operation,
-}
-
 /// A list of operations sorted by time. Cheap to clone.
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(with = "String"))]
 pub struct Script {
-    operations: Arc<[Planned]>,
+    /// The load from which the operations are generated when they are needed, unless they were listed.
+    steady: Option<SteadyLoad>,
+    operations: OnceLock<Arc<[Planned]>>,
     pool: Option<u16>,
+}
+
+impl PartialEq for Script {
+    fn eq(&self, other: &Self) -> bool {
+        (self.steady, self.pool) == (other.steady, other.pool)
+            && (self.steady.is_some() || self.operations() == other.operations())
+    }
 }
 
 /// An error parsing a script.
@@ -61,18 +62,19 @@ enum LineError {
     Time(String, DurationError),
     #[error("{0:?} is not a pool size; write it as `pool 250`, with 1 to {CLIENTS_MAX} clients")]
     Pool(String),
+    #[error("invalid load {0:?}; write it as `{example}`", example = SteadyLoad::EXAMPLE)]
+    Load(String),
+    #[error("a script with a line `generate` can have no other operations")]
+    Mixed,
     #[error(transparent)]
     Operation(OperationError),
 }
-
-/// The (burst length, speed-up) pair for a load without bursts.
-const NO_BURSTS: (usize, u64) = (1, 1);
 
 impl Script {
     /// Returns whether no two operations write the same value to one key, other than nil.
     pub(crate) fn has_unique_values(&self) -> bool {
         let mut written = FxHashSet::default();
-        self.operations.iter().all(|Planned { operation, .. }| {
+        self.operations().iter().all(|Planned { operation, .. }| {
             let value = operation.expected_and_new().map_or(&operation.value, |(_, new)| new);
             value.is_nil() || written.insert((&operation.key, value))
         })
@@ -81,7 +83,23 @@ impl Script {
     /// Creates a script by sorting `operations` by time. The sort is stable.
     pub fn new(mut operations: Vec<Planned>) -> Self {
         operations.sort_by_key(|planned| planned.at);
-        Script { operations: operations.into(), pool: None }
+        Script { steady: None, operations: Arc::<[Planned]>::from(operations).into(), pool: None }
+    }
+
+    /// Creates a script that generates the operations of `load` when they are needed.
+    pub fn of_load(load: SteadyLoad) -> Self {
+        Script { steady: Some(load), ..Script::default() }
+    }
+
+    /// Returns the load, if the script generates its operations.
+    pub fn steady_load(&self) -> Option<SteadyLoad> {
+        self.steady
+    }
+
+    /// Returns the same script with its operations listed, so that it depends on no generator.
+    pub fn listed(self) -> Self {
+        self.operations();
+        Script { steady: None, ..self }
     }
 
     /// Returns the same operations with a pool of `clients` clients, at most [`CLIENTS_MAX`]. An
@@ -95,14 +113,25 @@ impl Script {
         self.pool
     }
 
-    /// Returns the operations, sorted by time.
+    /// Returns all operations, sorted by time. For a long steady load, use [`Self::iter`].
     pub fn operations(&self) -> &[Planned] {
-        &self.operations
+        let generate = || self.steady.into_iter().flat_map(SteadyLoad::arrivals).collect();
+        self.operations.get_or_init(generate)
+    }
+
+    /// Returns the operations in the order of their times, without keeping generated ones.
+    pub fn iter(&self) -> impl Iterator<Item = Planned> {
+        let listed = if self.steady.is_none() { self.operations() } else { &[] };
+        self.steady.into_iter().flat_map(SteadyLoad::arrivals).chain(listed.iter().cloned())
     }
 
     /// Returns how many clients the script needs, including its pool.
     pub fn clients(&self) -> u16 {
-        self.operations.iter().map(|planned| planned.client + 1).chain(self.pool).max().unwrap_or(0)
+        let named = match self.steady {
+            Some(steady) => Some(steady.load.clients),
+            None => self.operations().iter().map(|planned| planned.client + 1).max(),
+        };
+        named.max(self.pool).unwrap_or(0)
     }
 
     /// Generates a random script for `workload` at the given rate, assigning operations to clients
@@ -126,9 +155,12 @@ impl Script {
         time_limit: Duration,
         rng: &mut ChaCha8Rng,
     ) -> Self {
-        let bursts = [NO_BURSTS, NO_BURSTS, (10, 10), (40, 10)][rng.random_range(0..4)];
-        let more_reads = (rng.random_bool(0.5), rng.random_range(0..3) == 0);
-        Self::generate_bursts(workload, (clients, rate), bursts, more_reads, time_limit, rng)
+        let (burst, speedup) = [(1, 1), (1, 1), (10, 10), (40, 10)][rng.random_range(0..4)];
+        let has_readers = rng.random_bool(0.5);
+        let is_mostly_reads = rng.random_range(0..3) == 0;
+        let variations = Variations { burst, speedup, has_readers, is_mostly_reads };
+        let load = Load { workload, clients, rate, start: Duration::ZERO, length: time_limit };
+        Script::new(Arrivals::new(load, variations, rng).collect())
     }
 
     /// Like [`generate`](Self::generate), but with a steady rate and the workload's own mix of
@@ -140,46 +172,8 @@ impl Script {
         time_limit: Duration,
         rng: &mut ChaCha8Rng,
     ) -> Self {
-        Self::generate_bursts(workload, (clients, rate), NO_BURSTS, (false, false), time_limit, rng)
-    }
-
-    /// Generates bursts of `burst` operations, each at `speedup` times the mean rate. With
-    /// `readers`, every other client only reads; with `mostly_reads`, nine in ten operations become
-    /// reads.
-    fn generate_bursts(
-        workload: WorkloadName,
-        (clients, rate): (u16, f64),
-        (burst, speedup): (usize, u64),
-        (readers, mostly_reads): (bool, bool),
-        time_limit: Duration,
-        rng: &mut ChaCha8Rng,
-    ) -> Self {
-        let mut generator = workload.new_generator();
-        let gap_us = (1e6 / rate) as u64;
-        let (mut at, mut operations) = (Duration::ZERO, Vec::new());
-        for (number, client) in (0..clients.clamp(1, CLIENTS_MAX)).cycle().enumerate() {
-            let gap = rng.random_range(0..=2 * gap_us / speedup);
-            let idle = if number % burst == 0 { gap * (speedup - 1) * burst as u64 } else { 0 };
-            at += Duration::from_micros(gap + idle);
-            if at >= time_limit {
-                break;
-            }
-            let mut operation = generator.next(rng);
-            if (readers && client % 2 == 1 || mostly_reads && rng.random_range(0..10) > 0)
-                && let Some(read) = workload.reads.of(&operation.keys()).pop()
-            {
-                operation = read;
-            }
-            generator.observe(&operation, &Outcome::Ok(operation.value.clone()));
-            operations.push(Planned { at, client, operation });
-        }
-        Script::new(operations)
-    }
-}
-
-impl fmt::Display for Planned {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "at {} client {} {}", TextDuration(self.at), self.client, self.operation)
+        let load = Load { workload, clients, rate, start: Duration::ZERO, length: time_limit };
+        Script::new(Arrivals::new(load, Variations::NONE, rng).collect())
     }
 }
 
@@ -188,7 +182,10 @@ impl fmt::Display for Script {
         if let Some(clients) = self.pool {
             writeln!(f, "pool {clients}")?;
         }
-        self.operations.iter().try_for_each(|planned| writeln!(f, "{planned}"))
+        match self.steady {
+            Some(load) => writeln!(f, "{load}"),
+            None => self.operations().iter().try_for_each(|planned| writeln!(f, "{planned}")),
+        }
     }
 }
 
@@ -197,17 +194,26 @@ impl FromStr for Script {
 
     /// Parses one operation per line. `#` starts a comment.
     fn from_str(text: &str) -> Result<Self, ScriptError> {
-        let (mut operations, mut pool) = (Vec::new(), None);
+        let mut operations = Vec::new();
+        let mut pool = None;
+        let mut steady = None;
         for (line, text) in (1..).zip(text.lines()) {
             let text = text.split('#').next().unwrap_or_default().trim();
             let error = |problem| ScriptError { line, problem };
             if let Some(size) = text.strip_prefix("pool ") {
                 pool = Some(parse_pool_size(size.trim()).map_err(error)?);
-            } else if !text.is_empty() {
+            } else if text.is_empty() {
+                continue;
+            } else if steady.is_some() || text.starts_with("generate") && !operations.is_empty() {
+                return Err(error(LineError::Mixed));
+            } else if text.starts_with("generate") {
+                let invalid = || error(LineError::Load(text.to_owned()));
+                steady = Some(SteadyLoad::parse(text).ok_or_else(invalid)?);
+            } else {
                 operations.push(parse_line(text).map_err(error)?);
             }
         }
-        Ok(Script { pool, ..Script::new(operations) })
+        Ok(Script { pool, ..steady.map_or_else(|| Script::new(operations), Script::of_load) })
     }
 }
 
@@ -227,9 +233,6 @@ fn parse_line(text: &str) -> Result<Planned, LineError> {
     let operation = operation.join(" ").parse().map_err(LineError::Operation)?;
     Ok(Planned { at, client, operation })
 }
-
-/// Maximum number of clients in a script.
-const CLIENTS_MAX: u16 = 10_000;
 
 impl Serialize for Script {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
@@ -270,10 +273,24 @@ mod tests {
     }
 
     #[test]
+    fn a_steady_load_is_one_line_and_has_the_operations_of_its_list() {
+        let text = format!("pool 20\n{}\n", SteadyLoad::EXAMPLE);
+        let script: Script = text.parse().expect("the script is valid");
+        assert_eq!((script.to_string(), script.clients()), (text, 20));
+        let listed: Script = script.clone().listed().to_string().parse().expect("a list");
+        assert_eq!((listed.steady_load(), listed.pool()), (None, Some(20)));
+        assert!((2_800..3_200).contains(&listed.operations().len()));
+        assert!(script.iter().eq(listed.iter()));
+    }
+
+    #[test]
     fn errors_show_the_line_and_the_expected_form() {
         for (text, words) in [
             ("at 1s client 0 read x0\nat 2s client read x0", "operation 2: "),
             ("pool 0", "`pool 250`"),
+            (&SteadyLoad::EXAMPLE.replace("200", "0"), "`generate register for 10 clients"),
+            (&format!("{TEXT}{}", SteadyLoad::EXAMPLE), "operation 3: a script with"),
+            (&format!("{}\n{TEXT}", SteadyLoad::EXAMPLE), "operation 2: a script with"),
             ("pool 10001", "`pool 250`"),
             ("at soon client 0 read x0", "write 30s, 500ms"),
             ("at 1s client 0 drop x0", "`write KEY INT`"),

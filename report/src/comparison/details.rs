@@ -91,7 +91,7 @@ fn table(comparison: &Comparison, stores: &[StoreSummary], guarantees: &[usize])
         row(&stores[0].ladder.0[index].name, &|store| format_status(&store.ladder.0[index]));
     }
     row("", &|_| String::new());
-    add_figures(&mut table, stores, comparison);
+    add_figures(&mut table, stores, comparison, None);
     table.push(store_row("PACELC", stores, |store| store.reading.pacelc()));
     table
 }

@@ -160,11 +160,17 @@ impl Figure {
 }
 
 /// Adds a row for each figure to `table`, which has a column for each of `stores` of `comparison`, and a row for each
-/// range.
-pub(crate) fn add_figures(table: &mut Table, stores: &[StoreSummary], comparison: &Comparison) {
+/// range. The shares that belong to the `uncounted` figures are given without their counts.
+pub(crate) fn add_figures(
+    table: &mut Table,
+    stores: &[StoreSummary],
+    comparison: &Comparison,
+    uncounted: Option<Figures>,
+) {
     for figure in all_figures(stores, comparison) {
         table.push(store_row(&figure.label, stores, |store| {
             let counts = figure.value(store).and_then(|value| value.counts);
+            let counts = counts.filter(|_| Some(figure.group) != uncounted);
             let counts = counts.map(|counts| counts.map(|part| count(part as usize)).join(" of "));
             figure.text(store) + &counts.map_or(String::new(), |counts| format!(" ({counts})"))
         }));

@@ -46,13 +46,19 @@ pub fn format_comparison(comparison: &Comparison, look: &Look) -> Styled {
         out += &details::format_details(comparison);
         out += "\n";
     }
-    for (verdict, why) in verdicts(comparison) {
+    out + format_verdicts(&verdicts(comparison), look)
+}
+
+/// Formats each of `verdicts` with its reason.
+pub fn format_verdicts(verdicts: &[(VerdictKind, String)], look: &Look) -> Styled {
+    let mut out = Styled::default();
+    for (verdict, why) in verdicts {
         let ink = match verdict {
             VerdictKind::Valid => Ink::Good,
             VerdictKind::Violation => Ink::Bad,
             VerdictKind::Unknown => Ink::Open,
         };
-        out += look.labelled(ink, verdict.as_str(), &why);
+        out += look.labelled(ink, verdict.as_str(), why);
     }
     out
 }
@@ -160,7 +166,7 @@ pub(crate) fn marked(store: &StoreSummary, figures: Figures, figure: impl Into<S
 /// Returns each warning, after the names of the stores that have it.
 pub(crate) fn warning_lines(stores: &[StoreSummary]) -> Vec<String> {
     let describe = |store: &StoreSummary, warning: &Warning| {
-        let load = if warning.under_contention { " under contention" } else { "" };
+        let load = warning.run.words();
         let runs = match (warning.seeds.first(), store.runs.len()) {
             (Some(seed), runs @ 2..) => {
                 format!(" in {} of {runs} runs, first with seed {seed}", warning.seeds.len())

@@ -154,7 +154,9 @@ pub(super) fn whole_table(comparison: &Comparison) -> Block {
             headings.push(Column::new(format!("{heading}{separator}{}", column.label())));
         }
     }
-    Block::Table(filled_table(headings, &comparison.standings, &parts).with_class("answers"))
+    Block::Table(
+        filled_table(headings, &comparison.standings, &parts).with_class("answers").stacking(),
+    )
 }
 
 fn filled_table(headings: Vec<Column>, stores: &[StoreSummary], parts: &[Vec<Group>]) -> Table {

@@ -13,12 +13,14 @@ pub struct Table {
     pub(super) rows: Vec<Vec<Cell>>,
     pub(super) class: &'static str,
     pub(super) scrolls: bool,
+    pub(super) stacks: bool,
 }
 
 impl Table {
     /// Returns a table without rows. A terminal prints the headings unless all of them are empty.
     pub fn new(columns: impl IntoIterator<Item = Column>) -> Self {
-        Table { columns: columns.into_iter().collect(), rows: Vec::new(), class: "", scrolls: true }
+        let columns = columns.into_iter().collect();
+        Table { columns, rows: Vec::new(), class: "", scrolls: true, stacks: false }
     }
 
     /// Appends a row.
@@ -28,6 +30,11 @@ impl Table {
 
     pub(crate) fn with_class(self, class: &'static str) -> Self {
         Table { class, ..self }
+    }
+
+    /// Lets a narrow page show each row as a list, with a heading before each cell.
+    pub(crate) fn stacking(self) -> Self {
+        Table { stacks: true, ..self }
     }
 
     /// Makes the table shrink to the width of a narrow page, instead of scrolling sideways.

@@ -97,8 +97,8 @@ impl Log {
     /// that tested something else are superseded.
     ///
     /// # Errors
-    /// Fails on an I/O error, if another process is writing the log, or if the directory holds a hunt
-    /// instead of a campaign, or the reverse.
+    /// Fails on an I/O error, if another process is writing the log, or if the directory holds the
+    /// runs of another command.
     pub fn open_with(
         directory: &Path,
         plan: &Plan,
@@ -111,9 +111,10 @@ impl Log {
         };
         create_output_directory(directory).map_err(io_error(directory))?;
         let stored = Loaded::is_in(directory).then(|| read_plan_file(directory)).transpose()?;
-        let is_hunt = |plan: &Plan| plan.parts.iter().any(|part| part.cell.is_hunt());
+        let kind_of =
+            |plan: &Plan| (plan.parts.iter().any(|part| part.cell.is_hunt()), plan.is_comparison());
         if let Some(stored) =
-            stored.as_ref().filter(|stored| is_hunt(&stored.plan) != is_hunt(plan))
+            stored.as_ref().filter(|stored| kind_of(&stored.plan) != kind_of(plan))
         {
             let first =
                 |plan: &Plan| plan.parts.iter().take(1).map(|part| &*part.command).collect();

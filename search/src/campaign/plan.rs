@@ -55,6 +55,11 @@ impl Plan {
     /// Current version of the file format.
     pub const SCHEMA: u32 = 1;
 
+    /// Returns whether the campaign compares its stores.
+    pub fn is_comparison(&self) -> bool {
+        self.parts.iter().any(|part| part.cell.faults == Cell::COMPARISON)
+    }
+
     /// Returns the number of seeds.
     fn seeds(&self) -> u64 {
         (self.last - self.first).saturating_add(1)

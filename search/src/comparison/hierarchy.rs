@@ -20,8 +20,7 @@ use rashomon_harness::judge::Judged;
 use rashomon_harness::results::Results;
 use serde::{Deserialize, Serialize};
 
-use super::deletion::has_enough_deletes;
-use super::measured_run::{Challenges, options_of};
+use super::measured_run::{SeedRuns, options_of};
 
 /// The doubt about a guarantee whose check gave no reason.
 const UNDECIDED: &str = "the check was undecided";
@@ -180,15 +179,14 @@ impl Hierarchy {
         Hierarchy(entries)
     }
 
-    /// Adds the results of one run to the counts of every guarantee. A guarantee that the
-    /// `challenges` of the same seed violated counts as violated, unless they were exempt from the claim.
-    pub(super) fn add(&mut self, measured: &Judged, challenges: &Challenges) {
-        let results = &measured.results;
-        let contention = challenges.contention.as_ref().map(|run| &run.results);
-        let deletion = challenges.deletion.as_ref().map(|run| &run.results);
-        let has_deleted = challenges.deletion.as_ref().is_some_and(has_enough_deletes);
-        // Linearizability implies these, but the run did not exercise them.
-        let vacuous = vacuous_guarantees(measured);
+    /// Adds the results of one seed to the counts of every guarantee. A guarantee that a further run
+    /// violated counts as violated, unless that run was exempt from the claim.
+    pub(super) fn add(&mut self, runs: &SeedRuns) {
+        let results = &runs.measured.results;
+        let contention = runs.contention.as_ref().map(|run| &run.results);
+        let deletion = runs.deletion.as_ref().map(|run| &run.results);
+        let has_deleted = runs.deletion.as_ref().is_some_and(|run| run.has_enough_deletes);
+        let vacuous = &runs.measured.vacuous;
         if self.0.is_empty() {
             let entry = |row: &Row| GuaranteeSummary::new(row.guarantee.clone(), row.given);
             self.0 = results.guarantees.iter().map(entry).collect();
@@ -224,7 +222,7 @@ impl Hierarchy {
                     entry.unknown += 1;
                 }
                 Some(row) => entry.record_run(row, results),
-                None if is_linearizable && !vacuous.contains(&&*name) => entry.held += 1,
+                None if is_linearizable && !vacuous.iter().any(|it| *it == name) => entry.held += 1,
                 None => entry.unknown += 1,
             }
             entry.broken_rate = Interval::of(entry.violated, entry.held + entry.violated);
@@ -285,7 +283,7 @@ fn sort_levels(entries: &mut [GuaranteeSummary]) {
 
 /// Returns the guarantees that `run` has no result for, and that no operation could have violated,
 /// such as `no-resurrection` without a deletion.
-fn vacuous_guarantees(Judged { results, history }: &Judged) -> Vec<&'static str> {
+pub(super) fn vacuous_guarantees(Judged { results, history }: &Judged) -> Vec<String> {
     if !matches!(results.plan.workload.model.parse(), Ok(Subject::Object(_))) {
         return Vec::new();
     }
@@ -300,7 +298,7 @@ fn vacuous_guarantees(Judged { results, history }: &Judged) -> Vec<&'static str>
         GuaranteeResult::Unknown { why } => [NOT_READ, NOT_READ_TWICE].contains(&why.as_str()),
         GuaranteeResult::Violated(_) => false,
     });
-    vacuous.map(|row| row.guarantee.as_str()).collect()
+    vacuous.map(|row| row.guarantee.as_str().to_owned()).collect()
 }
 
 impl GuaranteeSummary {

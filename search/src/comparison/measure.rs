@@ -4,6 +4,7 @@
 //! Everything is derived from the history's operations and fault events.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use rashomon_checker::History;
 use rashomon_checker::internal::consistency::hierarchy::atomicity::{self, Atomicity};
@@ -14,8 +15,10 @@ use rashomon_checker::internal::history::operation::{Operation, Outcome};
 use rashomon_harness::internal::events::fault_log::FaultSpan;
 use rashomon_harness::internal::events::final_readers::FINAL_READERS;
 use rashomon_harness::internal::results::recovery::Recovery;
-use rashomon_harness::internal::workload::script::{Planned, Script};
+use rashomon_harness::internal::workload::arrivals::Planned;
+use rashomon_harness::internal::workload::script::Script;
 use rashomon_nemesis::Node;
+use serde::{Deserialize, Serialize};
 
 use super::anomalies::is_acknowledged_write;
 use super::fault_index::FaultIndex;
@@ -26,8 +29,8 @@ use super::sides::{RecordedFault, side_of};
 const LEFT_OUT_SHARE_MAX: f64 = 0.02;
 
 /// Request counts and latencies.
-#[derive(Clone, Debug, Default)]
-pub struct Load {
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Load {
     /// Number of requests that were scheduled.
     pub due: u64,
     /// Number of scheduled requests that were never sent, because no client was idle.
@@ -64,8 +67,8 @@ impl Load {
 }
 
 /// A stale read.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Stale {
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Stale {
     /// Invocation time, in nanoseconds since the start of the run.
     pub at_ns: u64,
     /// Time between the overwrite of the returned value and the read, in nanoseconds.
@@ -77,8 +80,8 @@ pub struct Stale {
 }
 
 /// The measurements of one run.
-#[derive(Clone, Debug, Default)]
-pub struct Measures {
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Measures {
     /// Request statistics for three phases: before the first fault, during faults, and after or
     /// between faults.
     pub phases: [Load; 3],
@@ -167,11 +170,12 @@ impl Measures {
         );
         let used = BTreeSet::from_iter(working().filter_map(Operation::node));
         let client_links = client_links && (used.is_empty() || used.len() >= homes.len());
+        let has_script = script.iter().next().is_some();
         let mut requests: BTreeMap<Node, Vec<Operation<'_>>> = BTreeMap::new();
         for operation in working() {
             // Without a script, the store's own workload begins during the warm-up.
             let is_early = operation.call_time() < Some(WARM_UP.as_nanos() as u64);
-            if is_early && script.operations().is_empty() {
+            if is_early && !has_script {
                 continue;
             }
             let home = home_node(operation.process() % clients.max(1), nodes);
@@ -315,12 +319,12 @@ fn home_node(client: u64, nodes: u16) -> Node {
     Node((client % u64::from(nodes.max(1))) as u16 + 1)
 }
 
-/// Returns the planned operations that no client invoked.
+/// Returns the planned operations that no client invoked, of those that were due before the run ended.
 ///
 /// Each invocation is matched with the latest unmatched operation that was due by then and could
 /// have been assigned to the invoking client. The count is therefore exact even if a live run
 /// invokes operations late.
-fn unsent_operations<'a>(history: &History, script: &'a Script, nodes: u16) -> Vec<&'a Planned> {
+fn unsent_operations(history: &History, script: &Script, nodes: u16) -> Vec<Planned> {
     // A client's process ID grows by the number of clients each time it changes, so `process %
     // clients` identifies the client.
     let clients = u64::from(script.clients().max(1));
@@ -333,11 +337,14 @@ fn unsent_operations<'a>(history: &History, script: &'a Script, nodes: u16) -> V
         calls.entry(group).or_default().extend(operation.call_time());
     }
     calls.values_mut().for_each(|times| times.sort_unstable());
-    let is_left_out = |planned: &&Planned| {
+    let is_left_out = |planned: &Planned| {
         let times = calls.entry(u64::from(planned.client) % groups).or_default();
         times.pop_if(|call| *call >= planned.at.as_nanos() as u64).is_none()
     };
-    script.operations().iter().rev().filter(is_left_out).collect()
+    let times = history.operations().filter_map(|it| it.return_time().or(it.call_time()));
+    let end = Duration::from_nanos(times.max().unwrap_or(0));
+    let due: Vec<Planned> = script.iter().take_while(|planned| planned.at <= end).collect();
+    due.into_iter().rev().filter(is_left_out).collect()
 }
 
 /// Returns whether the store served the operation. This includes a compare-and-set that failed
@@ -385,9 +392,10 @@ mod tests {
 
     #[test]
     fn requests_sent_late_or_by_another_pool_client_count_as_sent() {
-        // Three requests are due at n1. Two are sent late, one of them by another client of n1.
+        // Three requests are due at n1. Two are sent late, one of them by another client of n1. The
+        // run was stopped before the fourth.
         let script: Script = "pool 6\nat 1ms client 0 read x\nat 2ms client 0 read x\n\
-             at 3ms client 1 read x\nat 9ms client 0 read x"
+             at 3ms client 1 read x\nat 6ms client 0 read x\nat 9ms client 0 read x"
             .parse()
             .expect("it is a script");
         let text = [(0, 4, 1), (3, 5, 1), (1, 6, 2)].iter().zip(0..).map(
@@ -398,7 +406,7 @@ mod tests {
         let text: String = text.collect();
         let recording = read_bytes(text.as_bytes(), "a test", None).expect("it is a history");
         let history = History::from_events(&recording.events).expect("well-formed events");
-        assert_eq!(unsent_operations(&history, &script, 3), [&script.operations()[3]]);
+        assert_eq!(unsent_operations(&history, &script, 3), script.operations()[3..4]);
     }
 
     #[test]

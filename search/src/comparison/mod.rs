@@ -10,6 +10,7 @@
 //! | `contention` | a second run, with a load that provokes anomalies |
 //! | `challenge` | whether that run could have caught a lagging replica |
 //! | `deletion` | a third run, with deletes |
+//! | `measured_run` | what is kept of the runs of one store with one seed |
 //! | `anomalies` | counts of the anomalies that an application would notice |
 //! | `summary`, `totals` | the results of one store, and their figures |
 //! | `warnings` | the runs' warnings, and the figures that they affect |
@@ -62,7 +63,7 @@ pub struct Comparison {
     /// The stores that were to be compared, but have no results.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub missing_stores: Vec<String>,
-    /// The stores whose contention run or run with deletes was stopped, or ended without a verdict.
+    /// The stores with a run that was stopped, or ended without a verdict.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub missing_contention: Vec<String>,
     /// The results of each store, in command-line order.
@@ -122,7 +123,7 @@ impl Comparison {
             }
         }
         for store in &self.missing_contention {
-            gaps.push(format!("{store} lacks its contention run or its run with deletes"));
+            gaps.push(format!("{store} has a run that did not finish"));
         }
         (!gaps.is_empty()).then(|| format!("the comparison is unfinished: {}", gaps.join(", ")))
     }

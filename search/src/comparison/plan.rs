@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use rashomon_harness::internal::plan::streams::{Stream, stream};
+use rashomon_harness::internal::workload::arrivals::{Load, SteadyLoad};
 use rashomon_harness::internal::workload::name::WorkloadName;
-use rashomon_harness::internal::workload::script::{Planned, Script};
+use rashomon_harness::internal::workload::script::Script;
 use rashomon_harness::plan::Plan;
 use rashomon_nemesis::internal::language::schedule::step::Step;
 use rashomon_nemesis::{FaultKinds, FaultPlan, Schedule};
@@ -16,6 +16,9 @@ use super::summary::Candidate;
 /// Delay before the first operation or fault, during which a simulated cluster elects its first
 /// leader.
 pub const WARM_UP: Duration = Duration::from_secs(1);
+
+/// Maximum number of seeds.
+pub const RUNS_MAX: u64 = 100_000;
 
 /// Maximum size of the client pool, unless `concurrency` is larger. The databases that Rashomon
 /// starts accept 500 connections.
@@ -31,6 +34,9 @@ const POOL_HEADROOM: f64 = 1.25;
 /// The share of its nominal rate that a pool is trusted with. A small pool feels bursts more, and a client
 /// program must restart after each timeout.
 const SUSTAINED_SHARE: f64 = 0.75;
+
+/// The number of a run's operations that enter the digest. Those suffice to notice another generator.
+const DIGESTED_OPERATIONS: usize = 20_000;
 
 /// Whether runs are live or simulated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -75,7 +81,7 @@ pub struct SharedPlan {
     pub rate: f64,
     /// The rate before it was lowered for a pool of client programs. The runs that only look for
     /// violations keep it.
-    #[serde(skip)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub full_rate: Option<f64>,
     /// Duration of the workload, in seconds.
     pub time_limit_s: f64,
@@ -88,6 +94,14 @@ pub struct SharedPlan {
 }
 
 impl SharedPlan {
+    /// Returns whether a command could have had this plan, which a stored file may not.
+    pub fn is_possible(&self) -> bool {
+        (1.0..=3_600.0).contains(&self.time_limit_s)
+            && (0.01..=100_000.0).contains(&self.rate)
+            && (1..=RUNS_MAX).contains(&self.runs)
+            && self.nodes > 0
+    }
+
     /// Returns the seed of each run.
     pub fn seeds(&self) -> impl Iterator<Item = u64> + use<> {
         let first = self.seed;
@@ -123,8 +137,9 @@ impl SharedPlan {
 
     /// Returns the default size of a pool of client programs.
     pub fn program_pool(&self) -> u16 {
+        let full = SharedPlan { rate: self.full_rate.unwrap_or(self.rate), ..self.clone() };
         // A client that roams may have a program for each node.
-        self.pool_within(if self.roam { 0 } else { PROGRAM_POOL_MAX })
+        full.pool_within(if self.roam { 0 } else { PROGRAM_POOL_MAX })
     }
 
     /// Returns a rate that `pool` clients sustain, even if every operation times out.
@@ -138,16 +153,19 @@ impl SharedPlan {
     /// [`WARM_UP`].
     pub fn generate(&self, seed: u64) -> (Script, Schedule) {
         let time_limit = Duration::from_secs_f64(self.time_limit_s);
-        let clients = (self.concurrency, self.rate);
-        let rng = &mut stream(seed, Stream::Operations);
+        let load = Load {
+            workload: self.workload,
+            clients: self.concurrency,
+            rate: self.rate,
+            start: WARM_UP,
+            length: time_limit,
+        };
         // Only the store can generate the operations of its own workload.
         let script = match self.workload.custom() {
             Some(_) => Script::default(),
-            None => Script::generate_steady(self.workload, clients, time_limit, rng),
+            None => Script::of_load(SteadyLoad { load, seed }),
         };
-        let delayed = |planned: &Planned| Planned { at: WARM_UP + planned.at, ..planned.clone() };
-        let operations = script.operations().iter().map(delayed).collect();
-        let operations = Script::new(operations).with_pool(self.pool());
+        let operations = script.with_pool(self.pool());
         let drawn = || Schedule::generate(&self.nemesis, seed, time_limit, self.nodes);
         let schedule = self.schedule.clone().unwrap_or_else(drawn);
         // If the schedule specifies its own seed, that seed determines its random choices.
@@ -200,18 +218,23 @@ impl SharedPlan {
         }
     }
 
-    /// Returns a short hash of all operations and faults. Equal digests mean equal inputs.
+    /// Returns a short hash of the operations and faults. Equal digests mean equal inputs.
     pub fn digest(&self) -> String {
-        self.digest_with(str::to_owned)
+        self.digest_with(str::to_owned, DIGESTED_OPERATIONS)
     }
 
-    /// Like [`digest`](Self::digest), with each schedule as `spell` writes it.
-    pub fn digest_with(&self, spell: fn(&str) -> String) -> String {
+    /// Like [`digest`](Self::digest), with each schedule as `spell` writes it. The operations of a run
+    /// after the first `operations_max` are represented by the line that generates them.
+    pub fn digest_with(&self, spell: fn(&str) -> String, operations_max: usize) -> String {
         let mut hash = Sha256::new();
         for seed in self.seeds() {
-            let (operations, schedule) = self.generate(seed);
-            let schedule = spell(&schedule.to_string());
-            hash.update(format!("{schedule}\n{operations}\n"));
+            let (script, schedule) = self.generate(seed);
+            hash.update(format!("{}\npool {}\n", spell(&schedule.to_string()), self.pool()));
+            let mut operations = script.iter();
+            for planned in operations.by_ref().take(operations_max) {
+                hash.update(format!("{planned}\n"));
+            }
+            hash.update(if operations.next().is_some() { script.to_string() } else { "\n".into() });
         }
         hash.finalize().iter().take(6).map(|byte| format!("{byte:02x}")).collect()
     }
@@ -276,7 +299,13 @@ pub(super) mod tests {
             let shared = SharedPlan { nodes, operation_timeout_ms, ..shared_plan() };
             let pool = shared.program_pool();
             assert_eq!((pool, shared.rate_sustained_by(pool)), (40 / nodes * nodes, rate));
-            assert!(SharedPlan { rate, ..shared }.pool() < pool);
+            let lowered = SharedPlan { rate, full_rate: Some(shared.rate), ..shared };
+            assert!(lowered.pool() < pool);
+            assert_eq!(
+                lowered.program_pool(),
+                pool,
+                "a second store must not lower the rate again"
+            );
         }
     }
 
@@ -318,9 +347,20 @@ pub(super) mod tests {
     fn the_digest_is_the_hash_of_the_schedule_and_the_operations() {
         let schedule = Some("at 1s clock-jump n1 by 3s".parse().expect("a schedule"));
         let shared = SharedPlan { schedule, runs: 1, ..shared_plan() };
-        let text = format!("seed 7\nat 2s clock-jump n1 by 3s\n\n{}\n", shared.generate(7).0);
+        let text =
+            format!("seed 7\nat 2s clock-jump n1 by 3s\n\n{}\n", shared.generate(7).0.listed());
         let hash: String = Sha256::digest(text).iter().map(|byte| format!("{byte:02x}")).collect();
         assert_eq!(shared.digest(), hash[..12]);
+    }
+
+    #[test]
+    fn the_plan_of_a_long_run_is_short_and_its_digest_still_depends_on_its_length() {
+        let schedule = Some("at 1s heal".parse().expect("a schedule"));
+        let hour =
+            SharedPlan { rate: 1e3, time_limit_s: 3_600.0, schedule, runs: 1, ..shared_plan() };
+        let plan = serde_json::to_string(&hour.plan_of(&candidate(), 7)).expect("a plan");
+        assert!(plan.len() < 2_000, "{} bytes", plan.len());
+        assert_ne!(hour.digest(), SharedPlan { time_limit_s: 3_599.0, ..hour.clone() }.digest());
     }
 
     #[test]

@@ -8,21 +8,17 @@ use rashomon_checker::VerdictKind;
 use rashomon_checker::internal::consistency::hierarchy::atomicity::Bounds;
 use rashomon_checker::internal::verdict::guarantees::{Row, Status, untested_clauses};
 use rashomon_checker::verdict::Guarantees;
-use rashomon_harness::internal::coordinator::probe::log::ProbeLog;
 use rashomon_harness::internal::directory::store_name::as_given;
-use rashomon_harness::internal::events::fault_log::FaultSpan;
 use rashomon_harness::internal::operation::statistics::Latency;
 use rashomon_harness::internal::workload::name::WorkloadName;
-use rashomon_harness::judge::Judged;
 use rashomon_harness::results::Results;
 use rashomon_harness::system::Profile;
 use serde::Serialize;
 
 use super::anomalies::{AnomalyCount, Uncounted, add_anomalies};
-use super::challenge::Races;
 use super::hierarchy::Hierarchy;
-use super::measure::{Load, Measures};
-use super::measured_run::{Challenges, MeasuredRun, options_of, script_of};
+use super::measure::Load;
+use super::measured_run::{ContentionRun, MeasuredRun, RunKind, SeedRuns, Timeline};
 use super::plan::SharedPlan;
 use super::totals::{RunMeasures, Totals};
 use super::tradeoff::{Choice, Tradeoff};
@@ -306,22 +302,18 @@ pub struct StoreSummary {
     untested: Vec<Row>,
 }
 
-/// The timeline of one run, for charts.
-#[derive(Debug, Default)]
-pub struct Timeline {
-    /// For every request that was sent, its time and whether it got a response.
-    pub beats: Vec<(u64, bool)>,
-    /// The invocation time of each stale read.
-    pub stale: Vec<u64>,
-    /// The faults that were injected.
-    pub faults: Vec<FaultSpan>,
-}
-
 impl StoreSummary {
     /// Creates empty results for `candidate` under `workload`.
     pub fn new(candidate: &Candidate, workload: WorkloadName) -> Self {
         let name = as_given(&candidate.profile.name);
         StoreSummary::named(name, candidate.nodes, candidate.guarantees(), workload)
+    }
+
+    /// Creates empty results for the store called `name`, which has made `runs`.
+    pub fn for_runs(name: &str, runs: &SeedRuns) -> Self {
+        let plan = &runs.measured.results.plan;
+        let summary = StoreSummary::named(name, plan.nodes, plan.guarantees.clone(), plan.workload);
+        StoreSummary { own_reads: runs.measured.own_reads.clone(), ..summary }
     }
 
     /// Like [`Self::new`], for a store that need not exist on this machine.
@@ -359,76 +351,50 @@ impl StoreSummary {
         }
     }
 
-    /// Adds the verdict and measurements of one run.
-    pub fn add(&mut self, run: MeasuredRun) {
-        self.add_with_challenges(run, &Challenges::default());
-    }
+    /// Adds the verdicts and measurements of one seed.
+    pub fn add(&mut self, runs: SeedRuns) {
+        let (verdict, why) = runs.verdict();
+        if self.runs.is_empty() || self.verdict.worst(verdict) != self.verdict {
+            (self.verdict, self.why) = (verdict, why);
+        }
+        self.ladder.add(&runs);
+        add_warnings(&mut self.warnings, &runs);
+        let SeedRuns { measured, contention, deletion } = runs;
+        let contended = contention.iter().map(|run| (&run.results, &run.anomalies));
+        let anomalies = contended.chain([(&measured.results, &measured.anomalies)]);
+        add_anomalies(&mut self.anomalies, &mut self.uncounted, anomalies);
 
-    /// Like [`Self::add`], with the violations of the same seed's `challenges`.
-    pub fn add_with_challenges(&mut self, run: MeasuredRun, challenges: &Challenges) {
-        let contention = challenges.contention.as_ref();
-        let MeasuredRun { judged, mut measures } = run;
-        let Judged { results, history } = &judged;
-        let (plan, script) = (&results.plan, script_of(&results.plan));
-        self.ladder.add(&judged, challenges);
-        let runs: Vec<&Judged> = contention.into_iter().chain([&judged]).collect();
-        add_anomalies(&mut self.anomalies, &mut self.uncounted, &runs);
-        add_warnings(&mut self.warnings, results, contention.map(|run| &run.results));
-        // Whether a compare-and-set without a response needed a quorum is unknown.
-        let has_plain_writes = history.operations().any(|it| it.f() == "write");
-        self.lacks_cas |= has_plain_writes
-            && script.operations().iter().any(|planned| &*planned.operation.f == "cas")
-            && history.functions().all(|function| function != "cas");
-        self.pool = script.clients();
-        if let Some(label) = plan.store_label() {
-            self.label = label;
-        }
-        let measure = |is_read: bool| {
-            let of = (&script, plan.nodes, plan.client_links);
-            let requests =
-                Measures::of_requests(history, &results.coverage.faults, of, |request| {
-                    plan.workload.is_read(request) == is_read
-                        && !(has_plain_writes && &*request.f == "cas")
-                });
-            Measures { phases: requests.phases, sides: requests.sides, ..Measures::default() }
-        };
-        let reads_in_calm = measures.reads_in_calm(history, &options_of(plan));
-        let timeline = Timeline {
-            stale: measures.stale.iter().map(|stale| stale.at_ns).collect(),
-            beats: take(&mut measures.beats),
-            faults: take(&mut measures.faults),
-        };
-        let responses = timeline.beats.iter().filter(|(_, answered)| *answered).count();
-        if self.runs.is_empty() {
-            self.pace = timeline;
-        }
-        self.behind_ns.extend(measures.stale.iter().map(|stale| stale.behind_ns));
-        let (reads, writes) = (measure(true), measure(false));
-        let all = measures;
-        self.measured.push(RunMeasures {
-            all,
-            reads,
-            writes,
-            responses,
-            reads_in_calm,
-            delays: None,
-        });
-        self.record_verdict(results);
-        self.runs.push(RunLine::of(results));
+        self.add_measured_run(measured);
         if let Some(run) = contention {
-            self.add_contention_run(run);
+            self.add_contention_run(&run);
         }
-        if let Some(run) = &challenges.deletion {
+        if let Some(run) = deletion {
             self.add_deletion_run(&run.results);
         }
     }
 
-    fn add_contention_run(&mut self, Judged { results, history }: &Judged) {
-        // The run only looks for violations, so it need not be conclusive.
-        if results.verdict == VerdictKind::Violation && self.verdict != results.verdict {
-            (self.verdict, self.why) =
-                (results.verdict, format!("under contention, {}", results.why));
+    fn add_measured_run(&mut self, run: MeasuredRun) {
+        let MeasuredRun { results, measures, timeline, .. } = run;
+        self.lacks_cas |= run.lacks_cas;
+        self.pool = run.pool;
+        if let Some(label) = results.plan.store_label() {
+            self.label = label;
         }
+        let untested = results.guarantees.iter().filter(|row| row.tested == Some(0));
+        let untested: Vec<Row> = untested.cloned().collect();
+        if self.runs.is_empty() {
+            self.pace = timeline;
+            self.untested = untested;
+        } else {
+            self.untested.retain(|row| untested.contains(row));
+        }
+        self.behind_ns.extend(measures.all.stale.iter().map(|stale| stale.behind_ns));
+        self.measured.push(measures);
+        self.runs.push(RunLine::of(&results));
+    }
+
+    fn add_contention_run(&mut self, run: &ContentionRun) {
+        let results = &run.results;
         let has_lagged =
             results.plan.nodes == 1 || results.coverage.faults.iter().any(|it| it.took_effect);
         let mut is_decided = !results.untested;
@@ -439,17 +405,11 @@ impl StoreSummary {
                 self.sticky_guarantees.insert(row.guarantee.to_string());
             }
         }
-        self.was_contended |=
-            has_lagged && is_decided && Races::of(history, results.plan.nodes).are_enough();
+        self.was_contended |= has_lagged && is_decided && run.has_enough_races;
         self.contention_runs.push(RunLine::of(results));
     }
 
     fn add_deletion_run(&mut self, results: &Results) {
-        // Replicas that still differ may leave the run undecided, which must not pass.
-        if !results.untested && self.verdict.worst(results.verdict) != self.verdict {
-            self.verdict = results.verdict;
-            self.why = format!("with deletes, {}", results.why);
-        }
         let is_tested =
             |name: &str| self.ladder.get(name).is_some_and(|entry| !entry.is_untested());
         self.untested.retain(|row| !is_tested(&row.guarantee));
@@ -459,38 +419,17 @@ impl StoreSummary {
     /// Returns each run, with the words that tell it from the measured run of its seed.
     pub fn all_runs(&self) -> impl Iterator<Item = (&RunLine, &'static str)> {
         [
-            (&self.runs, ""),
-            (&self.contention_runs, " under contention"),
-            (&self.deletion_runs, " with deletes"),
+            (&self.runs, RunKind::Measured),
+            (&self.contention_runs, RunKind::Contention),
+            (&self.deletion_runs, RunKind::Deletion),
         ]
         .into_iter()
-        .flat_map(|(runs, kind)| runs.iter().map(move |run| (run, kind)))
-    }
-
-    /// Adds what the probe saw for the seed of the run that was added last.
-    pub fn add_probe(&mut self, log: Option<&ProbeLog>) {
-        if let Some(run) = self.measured.last_mut() {
-            run.delays = log.map(ProbeLog::delays);
-        }
+        .flat_map(|(runs, kind)| runs.iter().map(move |run| (run, kind.words())))
     }
 
     /// Returns clauses that name the claimed guarantees which no run has tested, each after a semicolon.
     pub fn untested_claims(&self) -> String {
         untested_clauses(&self.untested)
-    }
-
-    fn record_verdict(&mut self, results: &Results) {
-        let untested: Vec<Row> =
-            results.guarantees.iter().filter(|row| row.tested == Some(0)).cloned().collect();
-        if self.runs.is_empty() {
-            self.untested = untested;
-        } else {
-            self.untested.retain(|row| untested.contains(row));
-        }
-        if self.runs.is_empty() || self.verdict.worst(results.verdict) != self.verdict {
-            self.verdict = results.verdict;
-            self.why.clone_from(&results.why);
-        }
     }
 
     /// Computes the final statistics from the runs added so far.

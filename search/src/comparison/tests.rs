@@ -12,7 +12,7 @@ use rashomon_harness::judge::Judged;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_nemesis::FaultKinds;
 
-use super::measured_run::{Challenges, MeasuredRun};
+use super::measured_run::{MeasuredRun, SeedRuns};
 use super::plan::SharedPlan;
 use super::plan::tests::{candidate, shared_plan};
 use super::summary::{RequestStats, StoreSummary};
@@ -59,7 +59,7 @@ fn every_total_is_the_sum_of_its_reads_and_writes() {
     for workload in WorkloadName::all() {
         let shared = small_plan(workload);
         let mut summary = StoreSummary::new(&candidate(), workload);
-        (1..=3).for_each(|seed| summary.add(MeasuredRun::new(run(&shared, seed))));
+        (1..=3).for_each(|seed| summary.add(MeasuredRun::new(run(&shared, seed), None).into()));
         let StoreSummary { cost, reads, writes, .. } = summary.finished(&shared);
         for [total, reads, writes] in [
             [&cost.during, &reads.during, &writes.during],
@@ -95,11 +95,8 @@ fn a_stored_delay_becomes_a_warning_beside_the_figures_and_changes_no_verdict() 
         let mut contention = delayed_run(seed, 900_000_000);
         let text = format!("a client crashed ({seed} times): exit code 1");
         contention.results.notes.push(Note::setup("a client crashed", text));
-        let measured = MeasuredRun::new(delayed_run(seed, delay_ns));
-        summary.add_with_challenges(
-            measured,
-            &Challenges { contention: Some(contention), deletion: None },
-        );
+        let measured = MeasuredRun::new(delayed_run(seed, delay_ns), None);
+        summary.add(SeedRuns { measured, contention: Some(contention.into()), deletion: None });
     }
     let [crash, delay] = &summary.warnings[..] else { panic!("{:?}", summary.warnings) };
     assert_eq!((&crash.seeds[..], crash.under_contention), (&[1, 2, 3][..], true));
@@ -113,7 +110,7 @@ fn a_stored_delay_becomes_a_warning_beside_the_figures_and_changes_no_verdict() 
 fn any_write_that_lags_without_faults_is_a_choice_of_latency() {
     let shared = small_plan(WorkloadName::default());
     let mut summary = StoreSummary::new(&candidate(), shared.workload);
-    (1..=3).for_each(|seed| summary.add(MeasuredRun::new(run(&shared, seed))));
+    (1..=3).for_each(|seed| summary.add(MeasuredRun::new(run(&shared, seed), None).into()));
     let mut summary = summary.finished(&shared);
     for (worst, choice) in [(0, Choice::Consistency), (5, Choice::Latency)] {
         let calm = [0, 0, worst].map(|ns| vec![Sample { ns, ending: Ending::Complete }]).into();

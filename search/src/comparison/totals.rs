@@ -3,14 +3,14 @@
 use rashomon_checker::internal::consistency::hierarchy::atomicity::Bounds;
 use rashomon_harness::internal::coordinator::probe::log::Delays;
 use rashomon_harness::internal::operation::statistics::Latency;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::measure::{Load, Measures};
 use super::summary::{Availability, Cost, RequestStats, Staleness};
 use super::visibility::Visibility;
 
 /// What is kept of a run until its store's summary is finished.
-#[derive(Debug)]
+#[derive(Debug, Serialize, Deserialize)]
 pub(super) struct RunMeasures {
     pub(super) all: Measures,
     pub(super) reads: Measures,

@@ -148,11 +148,11 @@ fn staleness_sentence(summary: &StoreSummary) -> String {
     match age.stale {
         _ if !age.is_measured() => String::new(),
         0 => format!("None of {reads} was stale."),
-        1 => format!("One of {reads} was stale."),
+        // The anomalies give the count, which includes the contention runs.
         stale => {
-            let stale = count(stale as usize);
-            let in_calm = count(age.stale_in_calm as usize);
-            format!("{stale} of {reads} were stale ({in_calm} outside faults).")
+            let share = (stale * 1000).div_ceil(age.reads) as f64 / 10.0;
+            let when = if age.stale_in_calm > 0 { "also outside" } else { "only during" };
+            format!("{share:.1} % of {reads} were stale, {when} faults.")
         }
     }
 }

@@ -2,8 +2,9 @@
 
 use rashomon_harness::internal::notes::note::{Note, NoteKind};
 use rashomon_harness::internal::text::figures::{count, many};
-use rashomon_harness::results::Results;
 use serde::Serialize;
+
+use super::measured_run::{RunKind, SeedRuns};
 
 /// A group of a store's figures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -32,6 +33,9 @@ pub struct Warning {
     pub seeds: Vec<u64>,
     /// Whether it comes from contention runs.
     pub under_contention: bool,
+    /// The kind of run that had it.
+    #[serde(skip)]
+    pub run: RunKind,
     /// The note of the first run that had it.
     #[serde(skip)]
     note: Option<Note>,
@@ -54,6 +58,7 @@ impl Warning {
             affects: Vec::new(),
             seeds: Vec::new(),
             under_contention: false,
+            run: RunKind::Measured,
             note: None,
         }
     }
@@ -69,52 +74,54 @@ impl Warning {
             affects: vec![Figures::Availability, Figures::Latency],
             seeds: Vec::new(),
             under_contention: false,
+            run: RunKind::Measured,
             note: None,
         }
     }
 }
 
-/// Adds the warnings of a measured run, and of its `contention` run, to `warnings`.
-pub(super) fn add_warnings(
-    warnings: &mut Vec<Warning>,
-    measured: &Results,
-    contention: Option<&Results>,
-) {
+/// Adds the warnings of one seed's `runs` to `warnings`.
+pub(super) fn add_warnings(warnings: &mut Vec<Warning>, runs: &SeedRuns) {
+    let measured = &runs.measured.results;
     let seed = measured.plan.seed;
     let distorts = |note: &&Note| note.is_warning() || note.kind == NoteKind::BusyMachine;
     for note in measured.notes.iter().filter(distorts) {
-        add_warning(warnings, note, seed, false);
+        add_warning(warnings, note, seed, RunKind::Measured);
     }
-    // No figure of time comes from a contention run, so a busy machine does not matter there.
-    for note in contention.iter().flat_map(|run| &run.notes).filter(|note| note.is_warning()) {
-        if !measured.notes.iter().any(|known| known.repeats(note)) {
-            add_warning(warnings, note, seed, true);
-        }
+    // No figure of time comes from a further run, so a busy machine does not matter there.
+    let is_new =
+        |note: &&Note| note.is_warning() && !measured.notes.iter().any(|known| known.repeats(note));
+    for note in runs.contention.iter().flat_map(|run| &run.results.notes).filter(is_new) {
+        add_warning(warnings, note, seed, RunKind::Contention);
+    }
+    for note in runs.deletion.iter().flat_map(|run| &run.results.notes).filter(is_new) {
+        add_warning(warnings, note, seed, RunKind::Deletion);
     }
 }
 
-fn add_warning(warnings: &mut Vec<Warning>, note: &Note, seed: u64, under_contention: bool) {
+fn add_warning(warnings: &mut Vec<Warning>, note: &Note, seed: u64, run: RunKind) {
     let is_same = |known: &&mut Warning| {
-        known.under_contention == under_contention
-            && known.note.as_ref().is_some_and(|first| first.repeats(note))
+        known.run == run && known.note.as_ref().is_some_and(|first| first.repeats(note))
     };
     match warnings.iter_mut().find(is_same) {
         Some(known) if known.seeds.last() == Some(&seed) => {}
         Some(known) => known.seeds.push(seed),
         None => warnings.push(Warning {
             message: note.text.clone(),
-            affects: affected_figures(note.kind, under_contention),
+            affects: affected_figures(note.kind, run),
             seeds: vec![seed],
-            under_contention,
+            under_contention: run == RunKind::Contention,
+            run,
             note: Some(note.clone()),
         }),
     }
 }
 
-fn affected_figures(kind: NoteKind, under_contention: bool) -> Vec<Figures> {
+fn affected_figures(kind: NoteKind, run: RunKind) -> Vec<Figures> {
     use Figures::{Availability, Consistency, Latency};
     match kind {
-        _ if under_contention => vec![Consistency],
+        _ if run == RunKind::Deletion => Vec::new(),
+        _ if run == RunKind::Contention => vec![Consistency],
         NoteKind::BusyMachine => vec![Availability, Latency],
         NoteKind::Unavailable => vec![Consistency, Availability, Latency],
         // The store did not get all the operations or faults that the others got.

@@ -31,6 +31,8 @@ impl Cell {
 
     /// Value of [`Cell::faults`] that marks a campaign as a hunt.
     pub(crate) const HUNT: &'static str = "hunt";
+    /// Value of [`Cell::faults`] that marks a campaign as a comparison.
+    pub const COMPARISON: &'static str = "comparison";
     /// Value of [`Cell::faults`] for a random walk in a simulated campaign.
     pub const WALK: &'static str = "walk";
 

@@ -291,7 +291,7 @@ impl Scenario {
             operation_timeout: Duration::from_millis(plan.operation_timeout_ms),
             mixture: None,
             schedule,
-            operations: plan.operations.clone().unwrap_or_default(),
+            operations: plan.operations.clone().unwrap_or_default().listed(),
             roam: plan.roam,
             client_links: plan.client_links,
             values: Values::Integers,

@@ -2,7 +2,8 @@
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use rashomon_harness::internal::workload::script::{Planned, Script};
+use rashomon_harness::internal::workload::arrivals::Planned;
+use rashomon_harness::internal::workload::script::Script;
 use rashomon_nemesis::Schedule;
 use rashomon_nemesis::internal::language::schedule::step::Step;
 

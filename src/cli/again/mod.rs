@@ -24,12 +24,11 @@ use self::repeat::repeat_until_violation;
 use super::shared::live_run::{LiveRunOptions, execute_plan};
 use super::shared::system::{SelectedStore, change_directory, enter_sandbox};
 use super::{fail, print_error, sim};
+use crate::compare::saved::SavedComparison;
 use crate::exit::Exit;
 
 /// Name of the file from which a simulated run is replayed.
 const SCENARIO_FILE: &str = "scenario.toml";
-/// Name of the file that marks a directory as a comparison.
-const COMPARISON_FILE: &str = "comparison.json";
 
 /// Repeat an earlier run with the same settings and seed
 #[derive(Debug, Args)]
@@ -78,7 +77,7 @@ pub(super) fn run(arguments: &AgainArguments) -> Exit {
         true => (RunDir::open(run), RunDir::open(run).plan()),
         false => (RunDir::open(run.with_file_name(".")), run.clone()),
     };
-    let is_compared = directory.path().join("..").join(COMPARISON_FILE).is_file();
+    let is_compared = SavedComparison::is_in(&directory.path().join(".."));
     let scenario = run.join(SCENARIO_FILE);
     let saved = (run.is_dir() || directory.history().exists()).then_some(&directory);
     let changes_inputs = arguments.saved_scripts || !arguments.binaries.is_empty();
@@ -203,7 +202,9 @@ pub(super) fn print_commands_to_be_executed(store: &SelectedStore, workload: Wor
 /// Returns an error if `directory` holds the output of `rashomon compare`. Such a directory has one
 /// run per store, and `again` repeats only one run.
 fn reject_comparison_directory(directory: &Path) -> Option<anyhow::Error> {
-    directory.join(COMPARISON_FILE).is_file().then_some(())?;
+    if !SavedComparison::is_in(directory) {
+        return None;
+    }
     let entries = fs::read_dir(directory).into_iter().flatten().flatten();
     let is_run =
         |run: &PathBuf| run.join(SCENARIO_FILE).is_file() || RunDir::open(run).plan().is_file();

@@ -1,4 +1,4 @@
-//! Connects Ctrl-C and SIGTERM to the executor of a campaign or a hunt.
+//! Connects Ctrl-C and SIGTERM to the executor of a campaign, a hunt or a comparison.
 
 use std::io;
 
@@ -33,6 +33,10 @@ impl InterruptibleRuntime {
             observer,
             simulate_plan: Some(simulate_plan),
         }
+    }
+
+    pub(in crate::cli) fn signals(&self) -> Signals {
+        self.signals.clone()
     }
 
     /// Returns the exit code of the signal that stopped the runs, if any.

@@ -11,7 +11,7 @@ use std::num::NonZeroU16;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use anyhow::anyhow;
+use anyhow::{anyhow, bail};
 use clap::Args;
 use rashomon_campaign::internal::options::repeatable;
 use rashomon_campaign::internal::output::OutputKind;
@@ -31,11 +31,13 @@ use rashomon_search::triage::known::KnownIssues;
 use rashomon_search::triage::record::Ending;
 use serde::Serialize;
 
+use super::compare::output::Formats;
 use super::hunt::output::HuntOutput;
 use super::run_options::RunOptions;
 use super::setup::heal;
 use super::shared::known::KnownOption;
 use super::{fail, look, print, print_error, print_json};
+use crate::compare::setup::Setup;
 use crate::exit::Exit;
 use interrupts::InterruptibleRuntime;
 use jobs::{enter_sandbox, expand_jobs};
@@ -317,9 +319,19 @@ impl SummaryOptions {
         (self.against.is_none() && !self.markdown).then_some(output)
     }
 
+    /// Returns the options that a comparison supports, or `None` if `--against` or `--known` is given.
+    pub(super) fn comparison_formats(&self) -> Option<Formats<'_>> {
+        let formats =
+            Formats { json: self.json, markdown: self.markdown, junit: self.junit.as_deref() };
+        (self.against.is_none() && !self.known.is_given()).then_some(formats)
+    }
+
     /// Loads the summary of the `--against` campaign, if any.
     pub(super) fn baseline(&self) -> anyhow::Result<Option<Summary>> {
         let read = |directory: &PathBuf| {
+            if Setup::is_in(directory) {
+                bail!("--against needs a campaign, and {} is a comparison", directory.display());
+            }
             let paths = std::slice::from_ref(directory);
             let (stored, summary) =
                 Stored::read(Loaded::read(directory)?, paths, self.known.issues())?;

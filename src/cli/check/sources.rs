@@ -23,6 +23,8 @@ use rashomon_search::campaign::log::Loaded;
 use rashomon_stores::internal::observe::trace::Event;
 use serde::Serialize;
 
+use crate::compare::measurements;
+
 /// The argument that means standard input.
 const STDIN: &str = "-";
 
@@ -178,13 +180,16 @@ impl HistorySources {
         if is_campaign {
             let path = quote(directory.display());
             print_stderr!(
-                "warning: {path} is a campaign or hunt, which keeps only some histories; for its verdict, run `rashomon report {path}`"
+                "warning: {path} is a campaign, hunt or comparison, which keeps only some histories; for its verdict, run `rashomon report {path}`"
             );
         }
         for entry in entries {
             let path = entry.path();
             let name = entry.file_name().to_string_lossy().into_owned();
-            if is_campaign && (name == SUPERSEDED || name.starts_with("runs") && path.is_file()) {
+            if is_campaign
+                && ([SUPERSEDED, measurements::DIRECTORY].contains(&&*name)
+                    || name.starts_with("runs") && path.is_file())
+            {
                 continue;
             }
             let kind = entry.file_type().map_err(failed)?;

@@ -1,9 +1,10 @@
-//! `rashomon merge`: combines the shard results of a campaign, a hunt, a seed range or a history.
+//! `rashomon merge`: combines the shard results of a campaign, a hunt, a comparison, a seed range or a
+//! history.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use anyhow::{anyhow, bail};
+use anyhow::{Context, anyhow, bail};
 use clap::Args;
 use rashomon_campaign::internal::runner::page::{APPLIED_ISSUES_FILE, render_page};
 use rashomon_campaign::internal::runner::reported::{applied_issues, common_directory};
@@ -23,13 +24,15 @@ use crate::cli::hunt::output::{report_hunt, write_bug_reports};
 use crate::cli::shared::shards::{Mergeable, ShardResult, merge};
 use crate::cli::sim::shards::ShardedSeeds;
 use crate::cli::{check, fail, sim};
+use crate::compare::logged::Logged;
+use crate::compare::setup::Setup;
 use crate::exit::Exit;
 
 /// Combine the results of --shard runs into one summary
 ///
-/// Reads the output directories of `campaign`, `hunt`, `sim` or `check` commands that were run with
-/// --shard. Prints one summary with one exit code, and lists any missing shards. If one DIR holds
-/// all shards of a campaign, also writes the campaign's index.html there.
+/// Reads the output directories of `campaign`, `hunt`, `compare`, `sim` or `check` commands that were
+/// run with --shard. Prints one summary with one exit code, and lists any missing shards. If one DIR
+/// holds all shards of a campaign or a comparison, also writes its page there.
 #[derive(Debug, Args)]
 pub(crate) struct MergeArguments {
     /// Output directories of the shards. Give the one directory that they shared, each shard's own
@@ -57,7 +60,7 @@ fn merge_shards(arguments: &MergeArguments) -> anyhow::Result<Exit> {
         Some(Merged::Seeds(seeds)) => Ok(sim::shards::print_merged(seeds, options.is_json())),
         Some(Merged::Keys(keys)) => Ok(check::shards::print_merged(keys, options.is_json())),
         None => {
-            let commands = "`campaign`, `hunt`, `sim --shard` or `check --shard`";
+            let commands = "`campaign`, `hunt`, `compare`, `sim --shard` or `check --shard`";
             Err(anyhow!("{path} contains no results of {commands}"))
         }
     }
@@ -151,17 +154,27 @@ fn print_campaign(
     arguments: &MergeArguments,
 ) -> anyhow::Result<Exit> {
     let options = &arguments.summary_options;
-    let baseline = options.baseline()?;
     let path = common_directory(&paths);
-    if !options.known.is_given() && path.join(APPLIED_ISSUES_FILE).exists() {
-        print_stderr!("note: without --known, the violations that were waived before count again");
-    }
-    let (stored, summary) = Stored::read_all(merged, &paths, options.known.issues())?;
+    // Nothing is written outside the directories that were named.
+    let is_inside = arguments.directories.iter().any(|named| path.starts_with(named));
     if earlier.iter().any(|runs| runs.build() != earlier[0].build()) {
         print_stderr!(
             "warning: different builds of rashomon ran these shards, so they may have tested different code"
         );
     }
+    if merged.plan.is_comparison() {
+        let formats = options.comparison_formats();
+        let formats = formats.context("--against and --known do not apply to a comparison")?;
+        let logged = Logged::read(&paths)?;
+        return Ok(formats
+            .print(&logged, is_inside.then_some(path))
+            .unwrap_or_else(|error| fail(Exit::Usage, &*error).worst(logged.verdict().into())));
+    }
+    let baseline = options.baseline()?;
+    if !options.known.is_given() && path.join(APPLIED_ISSUES_FILE).exists() {
+        print_stderr!("note: without --known, the violations that were waived before count again");
+    }
+    let (stored, summary) = Stored::read_all(merged, &paths, options.known.issues())?;
     // A shard may be missing because another one superseded it.
     if let ([only], false) = (&earlier[..], summary.missing.is_empty()) {
         only.reuse_notes(Shard::WHOLE).iter().for_each(|note| print_stderr!("{note}"));
@@ -172,9 +185,7 @@ fn print_campaign(
     }
     stored.minimised.warnings.iter().for_each(|warning| print_stderr!("warning: {warning}"));
     let summary = stored.linked_summary(summary, &paths);
-    // Nothing is written outside the directories that were named.
-    let is_named = |named: &PathBuf| path.starts_with(named);
-    let has_all_runs = arguments.directories.iter().any(is_named) && stored.hunt.is_none();
+    let has_all_runs = is_inside && stored.hunt.is_none();
     let write_page =
         || pages::write_index(path, &summary, baseline.as_ref(), &stored, Stage::Finished);
     let page = has_all_runs.then(write_page).flatten();
@@ -196,6 +207,15 @@ pub(super) struct MergedPage {
 pub(super) fn has_results(directory: &Path) -> bool {
     let seeds = || ShardResult::<ShardedSeeds>::read(directory);
     Loaded::is_in(directory) || !seeds().is_ok_and(|shards| shards.is_empty())
+}
+
+/// Returns the directories with the logs of the comparison in `directory`, if it has one.
+pub(super) fn comparison_logs(directory: &Path) -> anyhow::Result<Vec<PathBuf>> {
+    let directories = searched(directory);
+    if !directories.iter().any(|directory| Setup::is_in(directory)) {
+        return Ok(Vec::new());
+    }
+    Ok(merge::<Campaign>(&directories)?.map_or(Vec::new(), |campaign| campaign.paths))
 }
 
 /// Merges the campaign, hunt or range of seeds in `directory`, if there is one, and renders its page.
@@ -256,6 +276,9 @@ fn searched(directory: &Path) -> Vec<PathBuf> {
     let is_parent = !Loaded::is_in(directory);
     paths.retain(|path| is_parent && path.is_dir() && !path.is_symlink());
     paths.retain(|path| !sim::seed_range::is_unsharded_range(path));
+    paths.retain(|path| {
+        !Setup::is_in(path) || Loaded::plan_in(path).is_ok_and(|plan| plan.shards > 1)
+    });
     paths.sort();
     paths.insert(0, directory.to_owned());
     paths

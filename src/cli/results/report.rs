@@ -17,9 +17,10 @@ use super::page_file::PageFile;
 use crate::cli::campaign::output::print_view;
 use crate::cli::check::arguments::SpecArguments;
 use crate::cli::check::html_report;
+use crate::cli::compare::output::Formats;
 use crate::cli::{fail, look, print};
 use crate::compare;
-use crate::compare::stored::StoredComparison;
+use crate::compare::saved::SavedComparison;
 use crate::exit::Exit;
 
 /// Write the HTML report of a history, run, comparison, campaign or hunt
@@ -52,7 +53,7 @@ fn report(path: &Path, arguments: &ReportArguments) -> anyhow::Result<Exit> {
         let path = one_line(path.display());
         bail!("{path} has no history: the run ended before its workload began");
     }
-    let is_comparison = path.join(compare::DATA_FILE).is_file();
+    let is_comparison = SavedComparison::is_in(path);
     let latest = path.join("latest");
     // A campaign and a sharded range of seeds also link to their latest run.
     if !is_comparison && !merge::has_results(path) && latest.is_dir() {
@@ -75,17 +76,30 @@ fn report(path: &Path, arguments: &ReportArguments) -> anyhow::Result<Exit> {
              or name one run"
         );
     }
-    if is_comparison { report_comparison(path, output) } else { report_summary(path, output) }
+    let logs = merge::comparison_logs(path)?;
+    if is_comparison || !logs.is_empty() {
+        report_comparison(&SavedComparison::read(path, &logs)?, path, output)
+    } else {
+        report_summary(path, output)
+    }
 }
 
-fn report_comparison(directory: &Path, output: Option<&Path>) -> anyhow::Result<Exit> {
-    let stored = StoredComparison::read(directory)?;
+fn report_comparison(
+    stored: &SavedComparison,
+    directory: &Path,
+    output: Option<&Path>,
+) -> anyhow::Result<Exit> {
+    if let SavedComparison::Logged(logged) = stored
+        && !logged.has_measurements()
+    {
+        return Formats::default().print(logged, None);
+    }
     let own_page = directory.join(compare::PAGE_FILE);
     let file = PageFile::in_directory(own_page.clone(), output)?;
     let look = look();
-    if stored.has_random_settings {
+    if stored.has_random_settings() {
         let why = "these stores were simulated with random quorums, timeouts and clocks";
-        print_stderr!("warning: {why}; to measure their defaults, run `{}`", stored.reproduce);
+        print_stderr!("warning: {why}; to measure their defaults, run `{}`", stored.command());
     }
     let page = match stored.rebuild(directory) {
         Ok(rebuilt) => {
@@ -93,13 +107,14 @@ fn report_comparison(directory: &Path, output: Option<&Path>) -> anyhow::Result<
             comparison::page::render(&rebuilt, directory)
         }
         Err(why) => {
-            let problem = format!("cannot rebuild {}: {why}", one_line(own_page.display()));
+            let problem = format!("cannot rebuild {}: {why:#}", one_line(own_page.display()));
             let Ok(page) = fs::read_to_string(&own_page) else {
-                bail!("{problem}; repeat it with `{}`", stored.reproduce);
+                let error = anyhow!("{problem}; repeat it with `{}`", stored.command());
+                return Ok(fail(Exit::Usage, &*error).worst(stored.verdict().into()));
             };
             print_stderr!("warning: {problem}; this is the page that the comparison wrote");
             let verdict = stored.verdict().as_str();
-            print(format!("{verdict:11}as stored in {}\n", compare::DATA_FILE));
+            print(format!("{verdict:11}as stored in {}\n", one_line(directory.display())));
             if output.is_none() {
                 print_page_path(&own_page);
                 return Ok(stored.verdict().into());
@@ -126,7 +141,7 @@ fn report_summary(directory: &Path, output: Option<&Path>) -> anyhow::Result<Exi
     Ok(PageFile::exit(exit, view.page_path.as_deref()))
 }
 
-/// Returns the first directory with results in `directory`. A killed comparison has only its runs.
+/// Returns the first directory with results in `directory`.
 fn first_run_in(directory: &Path) -> Option<PathBuf> {
     let entries = fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path());
     let has_results =

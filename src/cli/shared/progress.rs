@@ -1,11 +1,10 @@
 //! Progress of live runs, on standard error: a status line on a terminal, or periodic lines
 //! otherwise.
 
-use std::cell::Cell;
 use std::io::IsTerminal;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressStyle};
@@ -108,7 +107,7 @@ impl Watcher for Progress {
 pub(crate) struct RunCounter {
     bar: ProgressBar,
     planned: u64,
-    started: Cell<u64>,
+    started: AtomicU64,
 }
 
 impl RunCounter {
@@ -120,12 +119,12 @@ impl RunCounter {
             _ => progress_bar(planned, "{elapsed:>4} {wide_bar} {pos}/{len}, running {msg}"),
         };
         bar.enable_steady_tick(Duration::from_millis(500));
-        RunCounter { bar, planned, started: Cell::new(0) }
+        RunCounter { bar, planned, started: AtomicU64::new(0) }
     }
 
     /// Shows that the run with this `description` has started, and so that the one before has ended.
     pub(crate) fn on_run_started(&self, description: String) {
-        let finished = self.started.replace(self.started.get() + 1);
+        let finished = self.started.fetch_add(1, Ordering::Relaxed);
         if self.bar.is_hidden() {
             status!("run {} of {}: {description}", finished + 1, self.planned);
         }

@@ -172,6 +172,11 @@ fn a_directory_with_missing_or_damaged_results_is_explained() {
         assert!(output.stderr.contains(words), "{words}: {}", output.full_output());
     };
     run(&dir, &format!("compare eventual --workload set --sim --seed 1 {SMALL}"), 0);
+    let plan = dir.latest_run().join("comparison-plan.json");
+    let json = fs::read_to_string(&plan).unwrap();
+    fs::write(&plan, json.replace("\"directory\": \"", "\"directory\": \"../")).unwrap();
+    error("no `rashomon compare` command has this plan");
+    dir.remove_comparison_log();
     let (data, page) = (dir.latest_run().join("comparison.json"), "runs/latest/comparison.html");
     let json = fs::read_to_string(&data).unwrap();
     fs::write(&data, json.replace("\"time_limit_s\": 3.0", "\"time_limit_s\": -3.0")).unwrap();

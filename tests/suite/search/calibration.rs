@@ -323,8 +323,7 @@ impl Setup {
         let events = if is_checked { &driver.events[..] } else { &[] };
         let judged = judge_events(&plan, events, recovery, &Scope::simulated(false)).unwrap();
         let mut summary = StoreSummary::new(&candidate, shared.workload);
-        summary.add(MeasuredRun::new(judged));
-        summary.add_probe(driver.run.take_probe_log().as_ref());
+        summary.add(MeasuredRun::new(judged, driver.run.take_probe_log().as_ref()).into());
         let stores = vec![summary.finished(&shared)];
         let comparison = Comparison::new(Mode::Live, shared, String::new(), stores);
         let end = driver.now as f64 / 1e9;

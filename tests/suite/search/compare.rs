@@ -297,6 +297,23 @@ fn the_observed_guarantee_is_the_true_one_for_every_store_in_19_of_20_seeds() {
 }
 
 #[test]
+#[ignore = "slow tier"]
+fn no_store_is_credited_with_a_guarantee_that_it_lacks_in_any_of_40_seeds() {
+    let weak = STRONGEST.into_iter().filter(|(_, strongest)| *strongest == "convergence");
+    for ((store, _), load) in
+        weak.flat_map(|store| ["7s", "2s --rate 40"].map(|load| (store, load)))
+    {
+        for seed in 1..=40 {
+            let line = format!("compare {store} --sim --seed {seed} --time-limit {load}");
+            let run = TestDir::new().rashomon(&Vec::from_iter(line.split(' ')));
+            let row = run.stdout.lines().find(|row| row.starts_with(&format!("{store} ")));
+            let observed = row.and_then(|row| row.split_whitespace().nth(1));
+            assert_eq!(observed, Some("convergence"), "{line}\n{}", run.full_output());
+        }
+    }
+}
+
+#[test]
 fn a_session_guarantee_must_hold_across_nodes_only_with_roam() {
     let line = "compare eventual --expect eventual=monotonic-reads --sim --seed 1 --time-limit 2s --rate 60";
     for (more, code) in [("", 0), (" --roam", 1)] {
@@ -464,7 +481,9 @@ fn the_page_is_self_contained_and_links_to_counterexamples() {
     assert!(std::path::Path::new(path).is_file(), "{path}");
     browser.set_width(390);
     browser.show(&dir.latest_run().join("comparison.html"));
-    assert!(browser::is_in_viewport(&mut browser, "#requests .rate"), "on a phone");
+    let answers_fit = "[...document.querySelectorAll('.answers td')].every(cell => \
+                       cell.getBoundingClientRect().right <= innerWidth)";
+    assert_eq!(browser.evaluate(answers_fit), true, "on a phone");
     let fits = "document.querySelector('.lanes').getBoundingClientRect().right <= innerWidth";
     assert_eq!(browser.evaluate(fits), true);
     let curves_fit = "[...document.querySelectorAll('.curves .curve')].filter(curve => \
@@ -531,13 +550,15 @@ fn a_stored_comparison_has_the_same_lag_or_says_that_it_was_not_measured() {
     let table = |text: &str| {
         Vec::from_iter(text.lines().filter(|line| line.starts_with("eventual ")).map(str::to_owned))
     };
-    // The second seed is not stored, so it is simulated again.
+    // Without a log, the second seed is not stored, so it is simulated again.
     for runs in ["2", "1"] {
         let dir = TestDir::new();
         let run =
             compare(&dir, &["eventual"], &["--runs", runs, "--workload", "set", "--rate", "20"]);
         let report = || dir.rashomon(&["report", "runs/latest"]);
         assert!(run.stderr.contains("replication lag"), "{}", run.stderr);
+        assert_eq!(table(&report().stdout), table(&run.stderr));
+        dir.remove_comparison_log();
         assert_eq!(table(&report().stdout), table(&run.stderr));
         if runs == "1" {
             let probe = dir.latest_run().join("eventual/probe.json");
@@ -568,6 +589,7 @@ fn a_comparison_that_lacks_a_store_or_a_run_is_never_valid() {
     let command = "compare eventual single --sim --seed 7 --nodes 3 --time-limit 1s --rate 50 \
                    --nemesis none --workload register --runs 2 --json";
     let whole = data(&dir.rashomon(&command.split(' ').collect::<Vec<_>>()));
+    dir.remove_comparison_log();
     let file = dir.latest_run().join("comparison.json");
     let mut without_store = whole.clone();
     without_store["standings"].as_array_mut().unwrap().pop();
@@ -610,7 +632,7 @@ fn unsent_requests_give_no_availability_but_the_rate_that_fits() {
 }
 
 #[test]
-fn a_claim_about_deletes_is_tested_and_every_format_has_its_run() {
+fn a_claim_about_deletes_is_tested_and_every_format_has_the_result() {
     let dir = TestDir::new();
     let line = "compare raft eventual --sim --seed 3 --nodes 3 --time-limit 3s --junit a.xml";
     let run = |format: &str| dir.rashomon(&Vec::from_iter(line.split(' ').chain([format])));
@@ -620,13 +642,18 @@ fn a_claim_about_deletes_is_tested_and_every_format_has_its_run() {
     let few = compare(&TestDir::new(), &["eventual"], &["--rate", "10"]);
     assert!(few.stderr.contains("no-resurrection was not tested"), "{}", few.stderr);
     let junit = fs::read_to_string(dir.path().join("a.xml")).unwrap();
-    assert_eq!(junit.matches("register with deletes").count(), 1, "{junit}");
+    assert_eq!(junit.matches("<testcase").count(), 2, "{junit}");
     let markdown = run("--markdown").stdout;
     assert!(markdown.contains("| eventual | convergence |"), "{markdown}");
     let report = dir.rashomon(&["report", "runs/latest"]);
     assert_eq!(report.code(), Some(0), "{}", report.full_output());
     let page = fs::read_to_string(dir.latest_run().join("comparison.html")).unwrap();
     assert!(page.contains("eventual with deletes, seed 3"));
+    let measured_runs = &store_entry(&data, "eventual")["age"]["stale"];
+    assert!(
+        !page.contains(&format!("{measured_runs} of ")),
+        "only the anomalies count stale reads"
+    );
     assert!(
         page.find("<th>time to agree</th>").unwrap() < page.find("Requests over time").unwrap()
     );

@@ -3,6 +3,7 @@
 mod calibration;
 mod compare;
 mod compare_oracles;
+mod compare_resume;
 mod directories;
 mod failed_tests;
 mod findings;

@@ -48,11 +48,12 @@ fn a_hunt_has_no_verdict_wherever_its_log_is_cut() {
 }
 
 #[test]
-fn a_comparison_has_no_verdict_whichever_runs_it_lacks() {
+fn a_comparison_without_a_log_has_no_verdict_whichever_runs_it_lacks() {
     let dir = TestDir::new();
     let compare =
         "compare --sim --seed 1 --runs 2 --time-limit 2s --rate 20 --workload register:keys=9";
     assert_eq!(dir.rashomon(&words(compare)).code(), Some(0));
+    dir.remove_comparison_log();
     let path = dir.latest_run().join("comparison.json");
     let whole: serde_json::Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
     // A signal leaves the stores and seeds that had finished.

@@ -17,7 +17,7 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::super::objects::ObjectsByKey;
 use super::super::staleness::FenwickTree;
@@ -28,7 +28,7 @@ use crate::history::operation::{History, NEVER};
 use crate::model::budget::{Budget, Limit};
 
 /// The distance of a history from atomicity (linearizability).
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Atomicity {
     /// The smallest k for which all registers are k-atomic.
     pub k: Bounds<u32>,
@@ -39,7 +39,7 @@ pub struct Atomicity {
 }
 
 /// Lower and upper bounds on a number.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Bounds<T> {
     /// The proven lower bound.

@@ -58,7 +58,8 @@ pub(super) struct FaultPeriod {
 }
 
 /// How the measurement of a delay ended. Unless it is complete, the delay was longer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
 pub enum Ending {
     /// The write appeared, or the nodes agreed.
     Complete,
@@ -69,7 +70,7 @@ pub enum Ending {
 }
 
 /// One measured delay, which is zero only if no read missed the write.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Sample {
     /// The delay, in nanoseconds.
     pub ns: u64,
@@ -78,7 +79,7 @@ pub struct Sample {
 }
 
 /// The delays of one or more runs.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Delays {
     /// For each write that began undisturbed, its lag at each node until the next fault.
     pub calm: Vec<Vec<Sample>>,

@@ -165,7 +165,7 @@ impl Probe {
     /// Returns a probe that starts with the workload of `plan`, if that has registers or sets.
     fn new(plan: &Plan) -> Option<Self> {
         let function = write_function(plan)?;
-        let first = plan.operations.as_ref().and_then(|script| script.operations().first());
+        let first = plan.operations.as_ref().and_then(|script| script.iter().next());
         let start = nanoseconds(first.map_or(Duration::ZERO, |planned| planned.at));
         Some(Probe {
             function,

@@ -7,7 +7,8 @@ use std::fmt::{self, Write};
 
 use rashomon_harness::internal::events::fault_log::FaultSpan;
 use rashomon_search::comparison::Comparison;
-use rashomon_search::comparison::summary::{StoreSummary, Timeline};
+use rashomon_search::comparison::measured_run::Timeline;
+use rashomon_search::comparison::summary::StoreSummary;
 
 use crate::comparison::was_staleness_measured;
 use crate::document::escape::escape_html;

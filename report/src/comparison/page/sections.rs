@@ -166,7 +166,8 @@ fn guarantee_cell(guarantee: &GuaranteeSummary, example_id: &str) -> Cell {
 pub(super) fn measurements(comparison: &Comparison) -> Block {
     let stores = &comparison.standings;
     let mut table = store_table("", stores.iter().map(|store| store.label.clone()));
-    add_figures(&mut table, stores, comparison);
+    // The anomalies give the count of stale reads, which includes the contention runs.
+    add_figures(&mut table, stores, comparison, Some(Figures::Consistency));
     table.push(store_row("Favours during a partition", stores, |store| {
         marked(store, Figures::Availability, trade_off_label(store.reading.partition))
     }));
@@ -177,8 +178,8 @@ pub(super) fn measurements(comparison: &Comparison) -> Block {
         "Each client has a home node, and during a partition it reaches only the nodes on that \
          side. A request is on neither side if no partition was active, if its node was down, or \
          if the sides changed while it was in flight. During faults, compare-and-sets are left out \
-         if there are plain writes. If all clients of a node were busy when a request should have \
-         been sent, the request counts as not served. A figure with {WORKLOAD_MARK} {WORKLOAD_NOTE}. \
+         if there are plain writes. A request that was not sent, because all clients of its node \
+         were busy, is left out too. A figure with {WORKLOAD_MARK} {WORKLOAD_NOTE}. \
          This table leaves out any contention run. Its last two rows are derived from those above.",
     ));
     let title = match was_staleness_measured(stores) {

@@ -35,7 +35,7 @@ use rashomon_harness::internal::workload::transactions::bank::WORKLOAD;
 use rashomon_harness::judge::Judged;
 use rashomon_harness::results::Results;
 use rustc_hash::FxHashSet;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::hierarchy::Example;
 use kind::AnomalyKind;
@@ -59,7 +59,7 @@ pub struct AnomalyCount {
 }
 
 /// Anomalies that could not be counted in some run.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[non_exhaustive]
 pub struct Uncounted {
@@ -121,35 +121,62 @@ const FINDERS: [Finder; 11] = [
     },
 ];
 
-/// Adds the anomalies of one seed's `runs` to `counts`, and those that they cannot show to
-/// `uncounted`.
-pub(super) fn add_anomalies(
-    counts: &mut Vec<AnomalyCount>,
-    uncounted: &mut Vec<Uncounted>,
-    runs: &[&Judged],
-) {
-    let mut gaps = Vec::new();
-    let mut totals: BTreeMap<AnomalyKind, u64> = BTreeMap::new();
-    for Judged { results, history } in runs {
+/// The anomalies of one run.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct RunAnomalies {
+    counted: Vec<Found>,
+    uncounted: Vec<Uncounted>,
+}
+
+/// The occurrences of one kind of anomaly in one run.
+#[derive(Debug, Serialize, Deserialize)]
+struct Found {
+    kind: AnomalyKind,
+    count: u64,
+    /// The operations that show the first occurrence.
+    example: Vec<OperationLine>,
+}
+
+impl RunAnomalies {
+    pub(super) fn of(Judged { results, history }: &Judged) -> Self {
         let [operations, ..] = results.totals();
         let tally = if history.len() < operations {
             Err("the history was too long to keep in memory".to_owned())
         } else {
             find_anomalies(results.plan.workload.model, history, results.recovery.took_ms.is_some())
         };
+        let mut anomalies = RunAnomalies::default();
         let tally = tally.unwrap_or_else(|why| {
-            gaps.push(Uncounted { kind: None, why });
+            anomalies.uncounted.push(Uncounted { kind: None, why });
             Tally::default()
         });
         for (kind, why) in tally.uncounted {
-            gaps.push(Uncounted { kind: Some(kind), why: why.to_owned() });
+            anomalies.uncounted.push(Uncounted { kind: Some(kind), why: why.to_owned() });
         }
         for (kind, found) in tally.counted {
-            *totals.entry(kind).or_default() += found.count;
-            let entry = entry_of(counts, kind);
+            let example = found.example.iter().map(|id| OperationLine::of(history, *id)).collect();
+            anomalies.counted.push(Found { kind, count: found.count, example });
+        }
+        anomalies
+    }
+}
+
+/// Adds the anomalies of one seed's `runs` to `counts`, and those that they cannot show to
+/// `uncounted`.
+pub(super) fn add_anomalies<'a>(
+    counts: &mut Vec<AnomalyCount>,
+    uncounted: &mut Vec<Uncounted>,
+    runs: impl Iterator<Item = (&'a Results, &'a RunAnomalies)>,
+) {
+    let mut gaps = Vec::new();
+    let mut totals: BTreeMap<AnomalyKind, u64> = BTreeMap::new();
+    for (results, anomalies) in runs {
+        gaps.extend_from_slice(&anomalies.uncounted);
+        for found in &anomalies.counted {
+            *totals.entry(found.kind).or_default() += found.count;
+            let entry = entry_of(counts, found.kind);
             if entry.example.is_none() && found.count > 0 {
-                let lines = found.example.iter().map(|id| OperationLine::of(history, *id));
-                entry.example = Some(example(kind, lines.collect(), results));
+                entry.example = Some(example(found.kind, found.example.clone(), results));
             }
         }
     }

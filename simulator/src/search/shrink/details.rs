@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use rashomon_harness::internal::workload::script::Planned;
+use rashomon_harness::internal::workload::arrivals::Planned;
 use rashomon_nemesis::Node;
 
 use super::edits::{

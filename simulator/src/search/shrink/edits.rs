@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use rashomon_harness::internal::workload::script::{Planned, Script};
+use rashomon_harness::internal::workload::arrivals::Planned;
+use rashomon_harness::internal::workload::script::Script;
 use rashomon_nemesis::Node;
 use rashomon_nemesis::internal::language::fault::{Fault, Partition};
 use rashomon_nemesis::internal::language::nodes::{NodeSet, Pick};
