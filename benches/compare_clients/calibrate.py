@@ -43,7 +43,8 @@ class Store:
     def file(self, interface: str) -> str:
         options = f"--delay {self.delay} --latency {self.latency} --refuses-every {self.refuses_every}"
         start = f"python3 reference_node.py {{number}} {{nodes}} {options} --minority {self.minority}"
-        return f'start = "{start}"\nguarantees = "convergence"\nclocks = "50ms"\n{INTERFACES[interface]}\n'
+        claim = 'guarantees = "convergence"\nclocks = "50ms"' if self.delay else 'guarantees = "linearizable"'
+        return f'start = "{start}"\n{claim}\n{INTERFACES[interface]}\n'
 
 
 STORES = [

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use anyhow::{Context, bail};
-use rashomon_campaign::internal::output::path_stays_inside_root;
 use rashomon_checker::VerdictKind;
 use rashomon_harness::internal::directory::store_name::as_given;
 use rashomon_search::campaign::log::Loaded;
@@ -77,11 +76,6 @@ impl Logged {
         verdict_of(&self.lines(), self.planned())
     }
 
-    /// Returns whether every store has a line for every seed.
-    pub(crate) fn is_finished(&self) -> bool {
-        self.entries.len() as u64 == self.planned()
-    }
-
     /// Returns the number of combinations of store and seed.
     pub(crate) fn planned(&self) -> u64 {
         self.setup.stores.len() as u64 * self.setup.plan.runs
@@ -122,13 +116,8 @@ impl Logged {
 }
 
 impl Entry {
-    fn name(&self) -> &str {
-        self.line.record.run.as_deref().unwrap_or_default()
-    }
-
     fn has_file(&self) -> bool {
-        path_stays_inside_root(&self.directory, self.name())
-            && measurements::path(&self.directory, self.name()).is_file()
+        measurements::exist(&self.directory, &self.line.record)
     }
 
     /// Reads the measurements, which only a line without a verdict may lack.
@@ -142,7 +131,8 @@ impl Entry {
                 record.seed
             );
         }
-        exists.then(|| measurements::read(&self.directory, self.name())).transpose()
+        let name = record.run.as_ref().filter(|_| exists);
+        name.map(|name| measurements::read(&self.directory, name)).transpose()
     }
 }
 

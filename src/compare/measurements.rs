@@ -11,17 +11,24 @@ use anyhow::Context;
 use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
-use rashomon_campaign::internal::output::create_directory_inside;
+use rashomon_campaign::internal::output::{create_directory_inside, path_stays_inside_root};
 use rashomon_harness::internal::run_files::version::Versioned;
 use rashomon_harness::internal::text::text_file;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_search::comparison::measured_run::SeedRuns;
+use rashomon_search::triage::record::Record;
 
 pub(crate) const DIRECTORY: &str = "measurements";
 
 /// Returns the path of the measurements called `name` in the comparison at `place`.
-pub(crate) fn path(place: &Path, name: &str) -> PathBuf {
+fn path(place: &Path, name: &str) -> PathBuf {
     place.join(DIRECTORY).join(format!("{name}.json.gz"))
+}
+
+/// Returns whether `place` has the measurements that `record` names.
+pub(crate) fn exist(place: &Path, record: &Record) -> bool {
+    let exists = |name: &String| path_stays_inside_root(place, name) && path(place, name).is_file();
+    record.run.as_ref().is_some_and(exists)
 }
 
 /// Returns `name`, with a number if an earlier attempt in `place` has used it.

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use anyhow::bail;
 use rashomon_checker::VerdictKind;
 use rashomon_harness::internal::directory::store_name::as_given;
 use rashomon_search::comparison::Comparison;
@@ -26,6 +27,12 @@ impl SavedComparison {
     /// Reads the comparison in `place`, whose logs are in the directories `logs`, if it has any.
     pub(crate) fn read(place: &Path, logs: &[PathBuf]) -> anyhow::Result<Self> {
         match logs {
+            // The merged results may be out of date.
+            [] if Setup::has_shards_below(place) => {
+                bail!(
+                    "the shards of this comparison are incomplete or differ; see `rashomon merge`"
+                )
+            }
             [] => Unlogged::read(place).map(SavedComparison::Unlogged),
             logs => Logged::read(logs).map(SavedComparison::Logged),
         }

@@ -44,6 +44,19 @@ impl Setup {
         directory.join(SETUP_FILE).is_file()
     }
 
+    /// Returns whether `directory` holds a comparison of which it has run a shard.
+    pub(crate) fn is_shard(directory: &Path) -> bool {
+        let is_log = |entry: fs::DirEntry| entry.file_name().to_string_lossy().starts_with("runs-");
+        Setup::is_in(directory)
+            && fs::read_dir(directory).into_iter().flatten().flatten().any(is_log)
+    }
+
+    /// Returns whether a subdirectory of `directory` holds a shard.
+    pub(crate) fn has_shards_below(directory: &Path) -> bool {
+        let mut entries = fs::read_dir(directory).into_iter().flatten().flatten();
+        entries.any(|entry| Setup::is_shard(&entry.path()))
+    }
+
     pub(crate) fn read(directory: &Path) -> anyhow::Result<Self> {
         let path = directory.join(SETUP_FILE);
         let read = || {

@@ -154,9 +154,27 @@ pub(super) fn whole_table(comparison: &Comparison) -> Block {
             headings.push(Column::new(format!("{heading}{separator}{}", column.label())));
         }
     }
-    Block::Table(
-        filled_table(headings, &comparison.standings, &parts).with_class("answers").stacking(),
-    )
+    let mut table = Table::new(headings).with_class("answers").stacking();
+    for store in &comparison.standings {
+        let columns = parts.iter().flatten().flat_map(|group| &group.columns);
+        let cells = columns.map(|column| match column {
+            TableColumn::Guarantee(_, text) => Text::from(text(store)),
+            TableColumn::Figure(figure) => with_range(figure, store),
+        });
+        table.push([Text::from(&store.label)].into_iter().chain(cells));
+    }
+    Block::Table(table)
+}
+
+/// Returns the `figure` of `store`, and its range if the runs differ.
+fn with_range(figure: &Figure, store: &StoreSummary) -> Text {
+    let text = Text::from(figure.text(store));
+    match figure.range(store) {
+        Some([low, high]) if low.text != high.text => {
+            text + " " + Text::small(format!("(from {} to {})", low.text, high.text))
+        }
+        _ => text,
+    }
 }
 
 fn filled_table(headings: Vec<Column>, stores: &[StoreSummary], parts: &[Vec<Group>]) -> Table {

@@ -83,7 +83,7 @@ fn write_table(table: &Table) -> String {
     let write_cell = |(cell, column): (&Cell, &Column)| {
         let class = format!("{} {}", class_of(column), cell.class);
         let contents = inline(&cell.text) + &to_html(&cell.details);
-        let heading = if table.stacks && !contents.is_empty() { &*column.heading } else { "" };
+        let heading = if table.stacks { &*column.heading } else { "" };
         let attributes =
             [("class", class.trim()), ("title", &cell.tooltip), ("data-heading", heading)];
         element("td", &attributes, &contents)

@@ -31,6 +31,9 @@ const PROGRAM_POOL_MAX: u16 = 40;
 /// Factor by which the client pool is oversized, because operations arrive at random intervals.
 const POOL_HEADROOM: f64 = 1.25;
 
+/// The value of [`SharedPlan::spare_clients`] in a new plan. At a low rate, the headroom is less than a burst.
+pub const SPARE_CLIENTS: u16 = 6;
+
 /// The share of its nominal rate that a pool is trusted with. A small pool feels bursts more, and a client
 /// program must restart after each timeout.
 const SUSTAINED_SHARE: f64 = 0.75;
@@ -77,6 +80,9 @@ pub struct SharedPlan {
     /// Number of clients that operations are assigned to. When such a client is busy, a spare
     /// client from the pool takes the operation.
     pub concurrency: u16,
+    /// Minimum number of clients that the pool has for each node, beyond those that the rate keeps busy.
+    #[serde(default)]
+    pub spare_clients: u16,
     /// Operations per second, all clients together.
     pub rate: f64,
     /// The rate before it was lowered for a pool of client programs. The runs that only look for
@@ -127,7 +133,9 @@ impl SharedPlan {
     /// rate even if every operation times out, up to `clients_max` in total.
     fn pool_within(&self, clients_max: u16) -> u16 {
         let nodes = self.nodes.max(1);
-        let per_node = (self.rate * self.clients_per_rate()).ceil() as u16;
+        let with_headroom = self.rate * self.clients_per_rate();
+        let with_spares = with_headroom / POOL_HEADROOM + f64::from(self.spare_clients);
+        let per_node = with_headroom.max(with_spares).ceil() as u16;
         (per_node.min(clients_max / nodes) * nodes).max(self.concurrency).max(1)
     }
 
@@ -257,6 +265,7 @@ pub(super) mod tests {
             roam: false,
             nodes: 5,
             concurrency: 10,
+            spare_clients: 0,
             rate: 100.0,
             full_rate: None,
             time_limit_s: 20.0,

@@ -122,14 +122,16 @@ impl ComparisonRuns {
             false => format!("{}-{seed}", entry.directory),
         };
         let name = measurements::unused_name(&self.place, &name);
-        let Attempt { runs, failure } = match setup.manner {
+        let Attempt { runs, mut failure } = match setup.manner {
             Mode::Live => self.run_live(index, seed, &name, environment),
             Mode::Sim => self.simulate(index, seed, &name),
         };
-        match &runs {
-            Some(runs) => {
-                let written = measurements::write(&self.place, &name, runs);
-                written.unwrap_or_else(|error| self.report_error(&error));
+        let written = runs.as_ref().map(|runs| measurements::write(&self.place, &name, runs));
+        match written {
+            Some(Ok(())) => {}
+            Some(Err(error)) => {
+                self.report_error(&error);
+                failure = failure.or(Some(Exit::Infrastructure));
             }
             None => _ = self.abandoned.lock().insert(index),
         }
@@ -144,7 +146,10 @@ impl ComparisonRuns {
             (_, Some(Exit::Bug)) => (Ending::Bug, "a run failed".to_owned()),
             _ => (Ending::Infrastructure, "a run failed".to_owned()),
         };
-        let command = setup.command_for(std::slice::from_ref(entry), &format!("--seed {seed}"));
+        // Another store may have lowered the rate.
+        let has_full_rate = setup.plan.full_rate == Some(setup.plan.rate);
+        let stores = if has_full_rate { std::slice::from_ref(entry) } else { &setup.stores };
+        let command = setup.command_for(stores, &format!("--seed {seed}"));
         let record = Record::new(&setup.part_of(entry).cell, seed, ending, why, command);
         Some(Record { run: Some(name), ..record }.into())
     }

@@ -7,29 +7,32 @@ mod resolve;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use anyhow::bail;
 use clap::Args;
 use rashomon_campaign::internal::options::repeatable;
 use rashomon_campaign::internal::output::OutputKind;
 use rashomon_campaign::internal::runner::Unobserved;
 use rashomon_campaign::internal::runner::directory::open_log;
-use rashomon_campaign::internal::runner::executor::CampaignExecutor;
+use rashomon_campaign::internal::runner::executor::{CampaignExecutor, ShardRuns};
 use rashomon_campaign::internal::runner::limits::CampaignLimits;
 use rashomon_checker::internal::common::text::quote;
 use rashomon_nemesis::FaultPlan;
-use rashomon_search::campaign::log::Loaded;
+use rashomon_search::campaign::log::{Loaded, Log};
 use rashomon_search::campaign::plan::{Plan, Shard};
 use rashomon_search::campaign::summary::lines_of_shard;
 use rashomon_search::comparison::plan::Mode;
+use rashomon_search::triage::evidence::Line;
 use rashomon_search::triage::known::KnownIssues;
+use rashomon_search::triage::record::Ending;
 
 use super::campaign::interrupts::InterruptibleRuntime;
 use super::campaign::{prepare_output_directory, report_failure};
+use super::fail;
 use super::run_options::RunOptions;
 use super::shared::system::enter_sandbox;
-use super::{fail, print_error};
 use crate::compare::logged::Logged;
 use crate::compare::setup::Setup;
-use crate::compare::{DATA_FILE, PAGE_FILE};
+use crate::compare::{DATA_FILE, PAGE_FILE, measurements};
 use crate::exit::Exit;
 use jobs::ComparisonRuns;
 use output::Formats;
@@ -77,9 +80,25 @@ impl CompareArguments {
         self.out.as_deref().unwrap_or(Path::new("runs"))
     }
 
-    /// Returns the directory of the comparison to continue, if `--out` is one.
-    fn continued(&self) -> Option<&Path> {
-        self.out.as_deref().filter(|out| Setup::is_in(out))
+    /// Returns the directory of the comparison to continue, if `--out` is one. Fails if it only looks like
+    /// one, because the user then expects no new comparison.
+    fn continued(&self) -> anyhow::Result<Option<&Path>> {
+        let Some(out) = self.out.as_deref() else { return Ok(None) };
+        let path = out.display();
+        if Setup::is_in(out) {
+            return Ok(Some(out));
+        } else if Setup::has_shards_below(out) {
+            bail!("--out {path} holds shards; resume each in its own directory, or choose another");
+        } else if out.join(DATA_FILE).exists() {
+            bail!(
+                "--out {path} is a comparison without a log, which cannot be continued; choose another directory"
+            );
+        } else if out.ends_with("latest") && (out.is_symlink() || !out.exists()) {
+            bail!(
+                "--out {path} is no comparison; name the directory of one, which `rashomon runs` lists"
+            );
+        }
+        Ok(None)
     }
 }
 
@@ -108,7 +127,7 @@ fn directory_for(arguments: &CompareArguments, seed: u64) -> anyhow::Result<Path
     let out = arguments.out();
     // Another command may move the link `latest` during the runs.
     let own = fs::read_link(out).map_or(out.to_owned(), |target| out.with_file_name(target));
-    let is_own = arguments.shard.is_some() || arguments.continued().is_some();
+    let is_own = arguments.shard.is_some() || arguments.continued()?.is_some();
     prepare_output_directory(is_own.then_some(&own), out, &format!("compare-{seed}"))
 }
 
@@ -117,6 +136,11 @@ fn run_comparison(arguments: &CompareArguments, resolved: Resolved) -> anyhow::R
     let place = directory_for(arguments, setup.plan.seed)?;
     let shard = arguments.shard.unwrap_or(Shard::WHOLE);
     let plan = resolved.campaign_plan(shard);
+    // A shard answers for its own runs, and any other command for those of all stores.
+    let all_parts = || setup.stores.iter().map(|store| setup.part_of(store)).collect();
+    let parts = if shard == Shard::WHOLE { all_parts() } else { plan.parts.clone() };
+    let reported = Plan { parts, ..plan.clone() };
+
     let (log, earlier) = open_log(&place, &plan, resolved.bases(), shard)?;
     setup.write(&place)?;
     // Earlier results must not pass for those of this command, if it is killed.
@@ -124,59 +148,72 @@ fn run_comparison(arguments: &CompareArguments, resolved: Resolved) -> anyhow::R
         let _ = fs::remove_file(place.join(file));
     }
     earlier.reuse_notes(shard).iter().for_each(|note| print_stderr!("{note}"));
-    let parts = setup.stores.iter().map(|store| setup.part_of(store)).collect();
-    for warning in earlier.uncounted_violations(&Plan { parts, ..plan.clone() }) {
+    for warning in earlier.uncounted_violations(&reported) {
         print_stderr!("warning: {}", warning.note.text);
     }
-
-    let runtime = InterruptibleRuntime::start()?;
-    let earlier = Loaded::lines(&place)?;
-    let finished = lines_of_shard(&plan, shard, &earlier);
-    let runs = ComparisonRuns::begin(resolved, &place, shard, &finished, runtime.signals());
-    let mut limits = CampaignLimits::for_campaign(setup.manner);
-    if setup.manner == Mode::Live {
-        // Concurrent runs would distort each other's figures.
-        limits.jobs = 1;
-    }
-    let jobs = runs.jobs();
-    let environment = runtime.environment(&Unobserved);
-    let executor =
-        CampaignExecutor::new(&place, &jobs, limits, KnownIssues::default(), environment);
-    let executed = executor.run_shard(&plan, shard, Some(log), earlier);
-    let mut exit = runs.end();
-    if let Err(error) = &executed.written {
-        print_error(error, None);
-        exit = exit.worst(Exit::Infrastructure);
-    }
-    exit = runtime.signal_exit_code().map_or(exit, |signal| signal.worst(exit));
+    let (executed, mut exit) = execute(resolved, &place, shard, log)?;
 
     let junit = arguments.junit.as_deref();
     let formats = Formats { json: arguments.json, markdown: arguments.markdown, junit };
-    let lines = lines_of_shard(&plan, shard, &executed.lines);
-    let planned = plan.runs_in(shard);
-    let mut is_whole_finished = true;
-    let mut compare = || {
-        let logged = Logged::read(std::slice::from_ref(&place))?;
-        is_whole_finished = logged.is_finished();
-        formats.print(&logged, Some(&place))
-    };
-    let printed = if shard != Shard::WHOLE || executed.written.is_err() {
-        formats.print_verdicts(&lines, planned)
+    let lines = lines_of_shard(&reported, shard, &executed.lines);
+    let print_verdicts = || formats.print_verdicts(&lines, reported.runs_in(shard));
+    let compare = || formats.print(&Logged::read(std::slice::from_ref(&place))?, Some(&place));
+    exit = exit.worst(if shard != Shard::WHOLE || executed.written.is_err() {
+        print_verdicts()
     } else {
         // A file that cannot be read must not hide a violation.
-        compare().unwrap_or_else(|error| {
-            print_error(&*error, None);
-            formats.print_verdicts(&lines, planned).worst(Exit::Infrastructure)
-        })
+        compare()
+            .unwrap_or_else(|error| fail(Exit::Infrastructure, &*error).worst(print_verdicts()))
+    });
+
+    let is_finished = |plan: &Plan| {
+        let lines = lines_of_shard(plan, shard, &executed.lines).into_iter();
+        lines.filter(|line| line.record.ending.is_verdict()).count() as u64 == plan.runs_in(shard)
     };
     let place = quote(place.display());
-    let finished = lines.iter().filter(|line| line.record.ending.is_verdict()).count();
-    if (finished as u64) < planned {
+    if !is_finished(&plan) {
         print_stderr!("to resume, repeat the command with --out {place}");
-    } else if !is_whole_finished {
+    } else if !is_finished(&reported) {
         print_stderr!("to add the runs of the other stores, run `rashomon compare --out {place}`");
     } else if shard != Shard::WHOLE {
         status!("to compare the stores once all shards have finished, run `rashomon merge`");
     }
-    Ok(exit.worst(printed))
+    Ok(exit)
+}
+
+/// Makes the runs of `shard` that the `log` in `place` lacks. Also returns the exit code of any error or signal.
+fn execute(
+    resolved: Resolved,
+    place: &Path,
+    shard: Shard,
+    log: Log,
+) -> anyhow::Result<(ShardRuns, Exit)> {
+    let plan = resolved.campaign_plan(shard);
+    let mut earlier = Loaded::lines(place)?;
+    // A run whose measurements are gone is repeated, unless that could lose a violation.
+    earlier.retain(|Line { record, .. }| {
+        record.ending == Ending::Violation || measurements::exist(place, record)
+    });
+    let mut limits = CampaignLimits::for_campaign(plan.manner);
+    if plan.manner == Mode::Live {
+        // Concurrent runs would distort each other's figures.
+        limits.jobs = 1;
+    }
+    let runtime = InterruptibleRuntime::start()?;
+    let finished = lines_of_shard(&plan, shard, &earlier);
+    let runs = ComparisonRuns::begin(resolved, place, shard, &finished, runtime.signals());
+    let jobs = runs.jobs();
+    let environment = runtime.environment(&Unobserved);
+    let executor = CampaignExecutor::new(place, &jobs, limits, KnownIssues::default(), environment);
+    let executed = executor.run_shard(&plan, shard, Some(log), earlier);
+
+    let mut exit = runs.end();
+    if let Err(error) = &executed.written {
+        exit = exit.worst(fail(Exit::Infrastructure, error));
+    }
+    let lines = lines_of_shard(&plan, shard, &executed.lines);
+    if lines.iter().any(|line| line.record.ending == Ending::Bug) {
+        exit = exit.worst(Exit::Bug);
+    }
+    Ok((executed, runtime.signal_exit_code().map_or(exit, |signal| signal.worst(exit))))
 }

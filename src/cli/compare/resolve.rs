@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail};
 use clap::Parser;
-use rashomon_campaign::internal::options::PlanOptions;
+use rashomon_campaign::internal::options::{Expectation, PlanOptions};
 use rashomon_checker::consistency::Clocks;
 use rashomon_harness::internal::notes::note::Note;
 use rashomon_harness::internal::planning::capabilities::Capabilities;
@@ -19,7 +19,7 @@ use rashomon_search::campaign::basis::Basis;
 use rashomon_search::campaign::log::LogError;
 use rashomon_search::campaign::plan::{Plan as CampaignPlan, Shard};
 use rashomon_search::comparison::measured_run::RunKind;
-use rashomon_search::comparison::plan::{Mode, RUNS_MAX, SharedPlan};
+use rashomon_search::comparison::plan::{Mode, RUNS_MAX, SPARE_CLIENTS, SharedPlan};
 use rashomon_search::comparison::summary::Candidate;
 
 use super::CompareArguments;
@@ -133,7 +133,8 @@ fn inherit_options(options: &mut RunOptions, earlier: &Setup) -> anyhow::Result<
     plan.nemesis_interval = plan.nemesis_interval.or(fixed.nemesis_interval);
     plan.nodes = plan.nodes.or(fixed.nodes);
     plan.concurrency = plan.concurrency.or(fixed.concurrency);
-    plan.rate = plan.rate.or(fixed.rate);
+    // A rate that was lowered for client programs is no option.
+    plan.rate = plan.rate.filter(|rate| *rate != earlier.plan.rate).or(fixed.rate);
     plan.time_limit = plan.time_limit.or(fixed.time_limit);
     plan.operation_timeout = plan.operation_timeout.or(fixed.operation_timeout);
     plan.recovery.timeout = plan.recovery.timeout.or(fixed.recovery.timeout);
@@ -228,8 +229,14 @@ fn resolve(arguments: &CompareArguments, earlier: Option<&Setup>) -> anyhow::Res
         }
         let is_single_node = *selected.0.nodes().0.end() == 1;
         let store = Capabilities::of(&*selected.0, (!is_single_node).then_some(nodes))?;
-        let expected_before = || earlier?.store(&name)?.expect.clone();
-        let expect = options.expectation(selected)?.or_else(expected_before);
+        let is_for_all = options.plan.expect.iter().any(|expectation| expectation.store.is_none());
+        // Of two expectations for one store, the first applies.
+        let before = earlier.filter(|_| !is_for_all).and_then(|it| it.store(&name)?.expect.clone());
+        options
+            .plan
+            .expect
+            .extend(before.map(|guarantees| Expectation { store: Some(name), guarantees }));
+        let expect = options.expectation(selected)?;
         candidates.push(Candidate {
             profile: store.profile.clone(),
             nodes: store.nodes,
@@ -293,6 +300,7 @@ fn resolve(arguments: &CompareArguments, earlier: Option<&Setup>) -> anyhow::Res
         roam: request.roam,
         nodes,
         concurrency: request.concurrency,
+        spare_clients: SPARE_CLIENTS,
         rate: request.rate,
         full_rate: Some(request.rate),
         time_limit_s: time.as_secs_f64(),
@@ -340,7 +348,7 @@ fn resolve(arguments: &CompareArguments, earlier: Option<&Setup>) -> anyhow::Res
 
 impl Resolved {
     pub(super) fn of(arguments: &CompareArguments) -> anyhow::Result<Self> {
-        let Some(directory) = arguments.continued() else { return resolve(arguments, None) };
+        let Some(directory) = arguments.continued()? else { return resolve(arguments, None) };
         let earlier = Setup::read(directory)?;
         let resolved = resolve(arguments, Some(&earlier))?;
         let setup = &resolved.setup;
@@ -365,6 +373,17 @@ impl Resolved {
         }
         for ResolvedStore { selected, candidate, capabilities, .. } in &self.stores {
             let mut notes = selected.0.properties().setup_notes;
+            if let Some(sustained) =
+                candidate.client_programs.map(|pool| shared.rate_sustained_by(pool))
+                && options.rate.is_none()
+                && sustained < shared.rate
+            {
+                notes.push(format!(
+                    "this comparison's rate is {}, but its client programs sustain only {sustained} if \
+                     requests time out; if an availability is missing, start a new comparison",
+                    shared.rate
+                ));
+            }
             // A live run reports these notes as its warnings.
             if self.setup.manner == Mode::Sim {
                 let of_plan = capabilities.notes(&shared.plan_of(candidate, shared.seed));

@@ -276,9 +276,7 @@ fn searched(directory: &Path) -> Vec<PathBuf> {
     let is_parent = !Loaded::is_in(directory);
     paths.retain(|path| is_parent && path.is_dir() && !path.is_symlink());
     paths.retain(|path| !sim::seed_range::is_unsharded_range(path));
-    paths.retain(|path| {
-        !Setup::is_in(path) || Loaded::plan_in(path).is_ok_and(|plan| plan.shards > 1)
-    });
+    paths.retain(|path| !Setup::is_in(path) || Setup::is_shard(path));
     paths.sort();
     paths.insert(0, directory.to_owned());
     paths

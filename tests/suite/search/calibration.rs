@@ -21,7 +21,7 @@ use rashomon_report::internal::comparison::print;
 use rashomon_search::comparison::Comparison;
 use rashomon_search::comparison::anomalies::kind::AnomalyKind;
 use rashomon_search::comparison::measured_run::MeasuredRun;
-use rashomon_search::comparison::plan::{Mode, SharedPlan};
+use rashomon_search::comparison::plan::{Mode, SPARE_CLIENTS, SharedPlan};
 use rashomon_search::comparison::summary::{Candidate, StoreSummary};
 use rashomon_search::comparison::visibility::{Delay, Visibility};
 
@@ -290,6 +290,7 @@ impl Setup {
             roam: false,
             nodes: NODES,
             concurrency: 6,
+            spare_clients: SPARE_CLIENTS,
             rate: self.rate,
             time_limit_s: self.time_limit,
             operation_timeout_ms: 1_000,

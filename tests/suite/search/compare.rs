@@ -632,6 +632,15 @@ fn unsent_requests_give_no_availability_but_the_rate_that_fits() {
 }
 
 #[test]
+fn every_request_is_sent_at_a_low_rate_even_if_all_time_out() {
+    for rate in ["3", "8", "19"] {
+        let load = ["--schedule", "at 0s cut n1 | rest", "--runs", "5", "--rate", rate];
+        let data = data(&compare(&TestDir::new(), &["raft"], &load));
+        assert_eq!(store_entry(&data, "raft")["cost"]["minority"]["left_out"], 0, "at {rate}");
+    }
+}
+
+#[test]
 fn a_claim_about_deletes_is_tested_and_every_format_has_the_result() {
     let dir = TestDir::new();
     let line = "compare raft eventual --sim --seed 3 --nodes 3 --time-limit 3s --junit a.xml";

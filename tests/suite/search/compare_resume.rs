@@ -106,10 +106,44 @@ fn a_continued_comparison_keeps_its_settings_and_its_violations() {
     }
     assert_eq!(logged(&dir), ["eventual 5", "eventual 6", "single 5", "single 6"]);
 
+    run(&dir, "compare --out runs/latest --clocks unknown", 1);
+
+    // Only the runs without a violation are repeated.
     fs::remove_dir_all(dir.latest_run().join("measurements")).unwrap();
-    let damaged = run(&dir, "compare --out runs/latest", 1);
+    let damaged = run(&dir, "compare single --out runs/latest", 1);
     assert!(damaged.stderr.contains("measurements of eventual with seed 5"), "{}", damaged.stderr);
+    assert!(dir.latest_run().join("measurements/single-6.json.gz").is_file());
     run(&dir, "merge runs/latest", 1);
+}
+
+#[test]
+fn a_shard_that_has_changed_since_the_merge_is_never_ignored() {
+    let dir = TestDir::new();
+    let shard = |index: u32| {
+        format!("compare single eventual {SMALL} --shard {index}/2 --out all/c/{index}")
+    };
+    run(&dir, &shard(1), 0);
+    run(&dir, &shard(2), 0);
+    run(&dir, "merge all/c", 0);
+    run(&dir, "compare --out all/c/2 --expect eventual=linearizable", 1);
+    for command in
+        ["merge all/c", "report all/c", "compare --out all/c", "compare --out all/latest"]
+    {
+        run(&dir, command, 2);
+    }
+    let listed = run(&dir, "runs --out all", 0).stdout;
+    assert!(listed.contains("UNKNOWN    the shards of this comparison"), "{listed}");
+}
+
+#[test]
+fn a_comparison_without_a_log_is_not_replaced() {
+    let dir = TestDir::new();
+    run(&dir, &format!("compare single {SMALL}"), 0);
+    dir.remove_comparison_log();
+    for shard in ["", "--shard 1/2"] {
+        run(&dir, &format!("compare single {SMALL} --out runs/latest {shard}"), 2);
+    }
+    run(&dir, "report runs/latest", 0);
 }
 
 /// Keeps its data in files, and needs 1.5 s for every fourth request.

@@ -161,6 +161,15 @@ fn write_function(plan: &Plan) -> Option<&'static str> {
     }
 }
 
+/// Returns the number of clients that a probe has at each node, if `plan` has the steady load of a
+/// comparison, and otherwise 0. Their programs must start before the run, or they would slow it down.
+pub fn probe_clients_per_node(plan: &Plan) -> usize {
+    /// A writer and two readers.
+    const CLIENTS: usize = 3;
+    let is_steady = plan.operations.as_ref().is_some_and(|script| script.steady_load().is_some());
+    if is_steady && write_function(plan).is_some() { CLIENTS } else { 0 }
+}
+
 impl Probe {
     /// Returns a probe that starts with the workload of `plan`, if that has registers or sets.
     fn new(plan: &Plan) -> Option<Self> {

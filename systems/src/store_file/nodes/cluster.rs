@@ -9,6 +9,7 @@ use std::time::Duration;
 use rashomon_harness::internal::client::connection::Connection;
 use rashomon_harness::internal::client::status::StatusResult;
 use rashomon_harness::internal::client::{DatabaseApi, Endpoint, Endpoints, NodeStatus, Target};
+use rashomon_harness::internal::coordinator::probe::probe_clients_per_node;
 use rashomon_harness::internal::system::command_environment::CommandEnvironment;
 use rashomon_harness::internal::workload::Generator;
 use rashomon_harness::internal::workload::script::Script;
@@ -51,6 +52,7 @@ pub(crate) struct StoreFileCluster {
     clients: u16,
     /// Whether those clients move between the nodes.
     roams: bool,
+    probe_clients_per_node: usize,
     /// Client processes that were started before the workload.
     pool: WarmClientPool,
     start_time: StartTime,
@@ -95,6 +97,7 @@ impl StoreFileCluster {
             next_id: Arc::new(AtomicU64::new(first_id)),
             clients: plan.operations.as_ref().map_or(0, Script::clients).max(plan.concurrency),
             roams: plan.roam,
+            probe_clients_per_node: probe_clients_per_node(plan),
             pool: WarmClientPool::default(),
             start_time: StartTime::default(),
             keys: (!file.starts_nodes()).then(OwnKeys::new),
@@ -206,8 +209,8 @@ impl StoreFileCluster {
         )
     }
 
-    /// Runs the `setup` steps, and starts all client processes: those of the workload, one per node
-    /// for the final reads, and one for the smoke test.
+    /// Runs the `setup` steps, and starts all client processes: those of the workload and the probe,
+    /// one per node for the final reads, and one for the smoke test.
     pub(crate) async fn run_setup_and_start_clients(
         &self,
         endpoints: &Endpoints,
@@ -219,8 +222,9 @@ impl StoreFileCluster {
         let serving = || endpoints.iter().filter(|endpoint| self.serves_clients(endpoint.node));
         let workers = serving().cycle().take(usize::from(self.clients));
         let mut started = Vec::new();
-        // The clients of the final reads follow the workers, and stay at their nodes.
-        for (number, home) in (0..).zip(workers.chain(serving()).chain(serving().take(1))) {
+        // The clients of the probe and the final reads follow the workers, and stay at their nodes.
+        let staying = (0..=self.probe_clients_per_node).flat_map(|_| serving());
+        for (number, home) in (0..).zip(workers.chain(staying).chain(serving().take(1))) {
             let is_roaming = self.roams && number < self.clients;
             let others = serving().filter(|other| is_roaming && other.node != home.node);
             started.push(ColdClient {

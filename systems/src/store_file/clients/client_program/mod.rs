@@ -421,6 +421,7 @@ impl Connection for ClientProcesses {
 
     fn close(&mut self) -> BoxFuture<'_, ()> {
         Box::pin(async {
+            self.programs.iter_mut().for_each(|program| program.late.abort_all());
             let processes = self.programs.iter_mut().filter_map(|it| it.process.take());
             let failures = join_all(processes.map(ClientProcess::close)).await;
             failures.into_iter().flatten().for_each(|failure| self.report(failure));
