@@ -66,9 +66,10 @@ fn a_run_and_a_comparison_show_their_results() {
             "raft stayed linearizable",
             "eventual",
             "guarantees that it claims",
-            "consistency: observed",
+            "100 %",
+            "<100 ms",
         ],
-        figures: &[".tradeoffs"],
+        figures: &[".answers"],
     };
     assert_shows(&mut browser, &dir, &comparison);
     browser.assert_legible(&dir.path().join("both/latest/raft/report.html"));

@@ -221,6 +221,7 @@ fn the_warning_of_a_run_is_shown_beside_the_figures_that_it_affects() {
     let dir = TestDir::new();
     let clean = compare(&dir, &[], &["--workload", "register", "--rate", "20"]);
     assert!(!clean.stderr.contains('!'), "{}", clean.full_output());
+    dir.remove_comparison_log();
     let path = dir.latest_run().join("raft/results.json");
     let mut results: Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
     let warning = "the machine was busy, which distorts latency and availability: <i>";
@@ -457,7 +458,7 @@ fn the_page_is_self_contained_and_links_to_counterexamples() {
         );
         let first_figure = "document.querySelector('main figure svg').classList.contains('lanes')";
         assert_eq!(browser.evaluate(first_figure), true);
-        for selector in ["#requests figcaption", ".tradeoffs .bar1"] {
+        for selector in [".answers", "#requests figcaption"] {
             assert!(
                 browser::is_in_viewport(&mut browser, selector),
                 "{selector} is outside the viewport"

@@ -23,6 +23,7 @@ import json
 import re
 import subprocess
 import sys
+import tempfile
 from bisect import bisect_left, bisect_right, insort
 from collections import Counter, defaultdict
 from dataclasses import dataclass
@@ -197,9 +198,9 @@ def read_history(path):
         else:
             op = pending.pop(process)
             op.end, op.outcome = time, event["type"]
-            if f == "cas" and op.outcome == "ok" and value is False:
-                op.outcome = "fail"
             is_mismatch = op.outcome == "fail" and event.get("error", "").startswith(("mismatch", "another value"))
+            if f == "cas" and op.outcome == "ok" and value is False:
+                op.outcome, is_mismatch = "fail", True
             op.served = op.outcome == "ok" or (f == "cas" and is_mismatch)
             if op.is_read():
                 op.value = value
@@ -519,6 +520,21 @@ def is_contended(directory):
     return results["verdict"] in ("valid", "violation") and (has_slow_link or nodes == 1) and has_raced
 
 
+def listed_operations(binary, directory, plan):
+    """Returns the operations that `plan` generates, one per line. Only a simulated run lists them."""
+    scenario = directory / "scenario.toml"
+    with tempfile.TemporaryDirectory() as out:
+        if not scenario.exists():
+            line = r"^generate (\S+) for (\d+) clients at (\S+) per second from \S+ for (\S+) with seed (\d+)"
+            values = re.search(line, plan, re.M).groups()
+            flags = ["--workload", "--concurrency", "--rate", "--time-limit", "--seed"]
+            options = [word for pair in zip(flags, values, strict=True) for word in pair]
+            command = [binary, "compare", "single", "--sim", "--schedule", "at 0s heal", "--out", out, *options]
+            subprocess.run(command, capture_output=True, check=False)
+            scenario = Path(out, "latest", "single", "scenario.toml")
+        return "".join(re.findall(r"^at \S+ client .*\n", scenario.read_text("utf-8"), re.M))
+
+
 def measure(binary, directory):
     """Returns the lists of samples of the run in `directory` and of its contention run, by name."""
     plan = (directory / "plan.toml").read_text("utf-8")
@@ -530,7 +546,7 @@ def measure(binary, directory):
             measure_key(samples, [op for op in operations if op.key == key], faults)
     outcomes = check(binary, directory, plan)
     if not directory.name.endswith("-contention"):
-        measure_requests(samples, plan, operations, faults)
+        measure_requests(samples, plan + listed_operations(binary, directory, plan), operations, faults)
     if (probe := directory / "probe.json").exists():
         measure_probe(samples, json.loads(probe.read_text("utf-8")))
     if (contention := Path(f"{directory}-contention")).exists():
@@ -543,6 +559,10 @@ def measure(binary, directory):
     if (deletes := Path(f"{directory}-deletes")).exists():
         own_plan = (deletes / "plan.toml").read_text("utf-8")
         with_deletes = check(binary, deletes, own_plan)
+        acknowledged = [op for op in read_history(deletes / "history.jsonl")[0] if op.outcome == "ok"]
+        has_few = sum(op.words[0] == "delete" for op in acknowledged) < 50
+        if has_few and with_deletes["no-resurrection"] == "held":
+            with_deletes["no-resurrection"] = "not tested"
         for name in claims_of(own_plan):
             outcomes[name] = min(outcomes[name], with_deletes[name], key=OUTCOMES.index)
     samples["outcomes"] = [outcomes]
