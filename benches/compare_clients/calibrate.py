@@ -49,7 +49,7 @@ class Store:
 
 STORES = [
     Store("lags 0.3 s", delay=0.3),
-    Store("lags 1.5 s, answers in 20 ms", delay=1.5, latency=0.02),
+    Store("lags 1.5 s, answers in 20 ms", delay=1.5, latency=0.02, rates=(200,)),
     Store("linearizable"),
     Store("linearizable, refuses 1 in 10", refuses_every=10, rates=(200,)),
     # Every request on the minority side times out, which 40 client programs sustain only at a low rate.
