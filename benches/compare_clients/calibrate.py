@@ -6,6 +6,7 @@ Prints a Markdown table. Fails if a figure misses the store's property, or depen
 
 import argparse
 import json
+import math
 import shutil
 import subprocess
 import sys
@@ -19,6 +20,8 @@ SCHEDULE = f"at 5s cut n1 | rest for {PARTITION_S}s"
 # The largest differences: in points of availability, and between latencies.
 POINTS_MAX = 3
 LATENCY_ERROR_S = 0.01
+# The rate up to which the default pool of client programs must suffice.
+PROGRAM_RATE_MAX = 30
 INTERFACES = {
     "http": """fail = ["429"]
 read = { request = "GET /{key}", nil = ["404"] }
@@ -104,15 +107,16 @@ def figures_of(standing: dict[str, Any], observed: str) -> Figures:
     )
 
 
-def misses(store: Store, own: Figures, over_http: Figures) -> list[str]:
-    """Returns the names of the figures in `own` that are wrong."""
+def misses(store: Store, own: Figures, over_http: Figures, may_lack_clients: bool) -> list[str]:
+    """Returns the names of the figures in `own` that are wrong. A pool that falls short gives no availability."""
     is_linearizable = store.delay == 0
     # The last write before the cut waits for the delay and the partition.
     lag_in_faults = 0 if is_linearizable else PARTITION_S + store.delay
     is_right = {
         "observed": own.observed == ("linearizable" if is_linearizable else "convergence"),
         "majority": abs(own.majority - over_http.majority) <= POINTS_MAX,
-        "minority": abs(own.minority - (0 if is_linearizable else 100)) <= POINTS_MAX,
+        "minority": abs(own.minority - (0 if is_linearizable else 100)) <= POINTS_MAX
+        or (may_lack_clients and math.isnan(own.minority)),
         "latency": abs(own.latency - store.latency) <= LATENCY_ERROR_S,
         "lag": abs(own.lag - store.delay) <= 0.15 * store.delay + 0.1,
         "lag in faults": abs(own.lag_in_faults - lag_in_faults) <= 0.15 * lag_in_faults + 0.1,
@@ -133,7 +137,9 @@ def main() -> int:
         for rate in store.rates:
             figures = compare(arguments.binary.resolve(), store, rate, arguments.seed)
             for interface, own in figures.items():
-                wrong = misses(store, own, figures["http"])
+                # Until a node notices the cut, its requests time out.
+                may_lack_clients = interface == "program" and store.delay == 0 and rate > PROGRAM_RATE_MAX
+                wrong = misses(store, own, figures["http"], may_lack_clients)
                 has_missed |= bool(wrong)
                 print(
                     f"| {store.name} | {rate} | {interface} | {own.observed} | {own.majority:.1f} % "

@@ -63,21 +63,37 @@ def parameters(bind: bytes) -> list[str]:
     return texts
 
 
-async def execute(verb: bytes, texts: list[str], serve: Serve) -> bytes:
-    """Returns the result of a read, an upsert or a conditional update, whose parameters are those of a `Request`."""
-    answer = await serve(Request(*texts))
-    if answer.outcome == "unknown":
-        raise EOFError
-    if answer.outcome == "refused":
-        return message(b"E", REFUSAL)
-    row = b""
-    if answer.value is not None:
-        row = message(b"D", struct.pack("!HI", 1, len(answer.value)) + answer.value.encode())
-    return row + message(b"C", verb + (b" 1\0" if answer.outcome == "ok" else b" 0\0"))
+class Transaction:
+    """A transaction of one statement, whose write waits for `COMMIT`."""
+
+    def __init__(self, serve: Serve) -> None:
+        self.serve = serve
+        self.write: Request | None = None
+
+    async def execute(self, verb: bytes, request: Request) -> bytes:
+        """Returns the result of a read, an upsert or a conditional update."""
+        answer = Answer("ok") if verb == b"INSERT" else await self.serve(Request(request.key))
+        if answer.outcome != "ok":
+            return message(b"E", REFUSAL)
+        if verb == b"SELECT" and answer.value is not None:
+            row = struct.pack("!HI", 1, len(answer.value)) + answer.value.encode()
+            return message(b"D", row) + message(b"C", b"SELECT 1\0")
+        if verb != b"SELECT" and request.expected in (None, answer.value):
+            self.write = request
+        return message(b"C", verb + (b" 1\0" if self.write else b" 0\0"))
+
+    async def control(self, statement: bytes) -> bytes:
+        """Returns the result of a statement without parameters, such as `COMMIT`."""
+        write, self.write = self.write, None
+        answer = await self.serve(write) if write and statement.startswith(b"COMMIT") else Answer("ok")
+        if answer.outcome == "unknown":
+            raise EOFError
+        return message(b"C", b"OK\0") if answer.outcome == "ok" else message(b"E", REFUSAL)
 
 
 async def serve_postgres(reader: StreamReader, writer: StreamWriter, serve: Serve) -> None:
-    """Serves a connection whose first byte has been read. Every statement commits at once."""
+    """Serves a connection whose first byte has been read."""
+    transaction = Transaction(serve)
     await reader.readexactly(int.from_bytes(await reader.readexactly(3)) - 4)
     ready = message(b"Z", b"I")
     writer.write(message(b"R", bytes(4)) + message(b"S", b"server_version\x0015\0") + ready)
@@ -86,7 +102,7 @@ async def serve_postgres(reader: StreamReader, writer: StreamWriter, serve: Serv
         kind, length = struct.unpack("!cI", await reader.readexactly(5))
         body = await reader.readexactly(length - 4)
         if kind == b"Q":
-            writer.write(message(b"C", b"OK\0") + ready)
+            writer.write(await transaction.control(body) + ready)
         elif kind == b"P":
             verb = body[1:].split()[0]
             output = message(b"1")
@@ -96,7 +112,7 @@ async def serve_postgres(reader: StreamReader, writer: StreamWriter, serve: Serv
         elif kind == b"D":
             output += message(b"t", bytes(2)) + (message(b"T", COLUMNS) if verb == b"SELECT" else message(b"n"))
         elif kind == b"E":
-            output += await execute(verb, texts, serve)
+            output += await transaction.execute(verb, Request(*texts))
         elif kind == b"S":
             writer.write(output + ready)
             output = b""

@@ -330,6 +330,7 @@ mod tests {
         );
         (store.age.reads, store.age.stale, store.cost.minority.due) = (10_000, 1, 100);
         let plan = SharedPlan {
+            spare_clients: 0,
             workload,
             nemesis: "partition".parse().expect("a kind of fault"),
             schedule: None,

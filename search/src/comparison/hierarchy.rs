@@ -25,6 +25,13 @@ use super::measured_run::{SeedRuns, options_of};
 /// The doubt about a guarantee whose check gave no reason.
 const UNDECIDED: &str = "the check was undecided";
 
+/// The guarantees about the final reads, which wait for the replicas only in a store that is not taken to
+/// be linearizable.
+const AFTER_AGREEMENT: [Guarantee; 3] =
+    [Guarantee::Convergence, Guarantee::NoLostWrites, Guarantee::NoResurrection];
+const NOT_AWAITED: &str =
+    "with --expect linearizable, the final reads do not wait for the replicas";
+
 /// The smallest counterexample to a guarantee.
 #[derive(Clone, Debug, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -303,7 +310,15 @@ pub(super) fn vacuous_guarantees(Judged { results, history }: &Judged) -> Vec<St
 
 impl GuaranteeSummary {
     fn record_run(&mut self, row: &Row, results: &Results) {
+        let plan = &results.plan;
+        let is_premature = plan.expected
+            && plan.guarantees.linearizable
+            && AFTER_AGREEMENT.iter().any(|guarantee| guarantee.as_str() == self.name);
         match row.verdict {
+            Status::Violated if is_premature => {
+                self.unknown += 1;
+                self.doubt.get_or_insert_with(|| NOT_AWAITED.into());
+            }
             Status::Held if row.tested == Some(0) => self.unknown += 1,
             Status::Held => self.held += 1,
             Status::Unknown => {

@@ -369,7 +369,7 @@ pub(super) mod tests {
             SharedPlan { rate: 1e3, time_limit_s: 3_600.0, schedule, runs: 1, ..shared_plan() };
         let plan = serde_json::to_string(&hour.plan_of(&candidate(), 7)).expect("a plan");
         assert!(plan.len() < 2_000, "{} bytes", plan.len());
-        assert_ne!(hour.digest(), SharedPlan { time_limit_s: 3_599.0, ..hour.clone() }.digest());
+        assert_ne!(hour.digest(), SharedPlan { time_limit_s: 3_599.0, ..hour }.digest());
     }
 
     #[test]

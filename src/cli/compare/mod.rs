@@ -1,5 +1,6 @@
 //! `rashomon compare`: runs one plan against several stores, as a campaign.
 
+mod fixed_options;
 mod jobs;
 pub(super) mod output;
 mod resolve;
@@ -139,7 +140,7 @@ fn run_comparison(arguments: &CompareArguments, resolved: Resolved) -> anyhow::R
     // A shard answers for its own runs, and any other command for those of all stores.
     let all_parts = || setup.stores.iter().map(|store| setup.part_of(store)).collect();
     let parts = if shard == Shard::WHOLE { all_parts() } else { plan.parts.clone() };
-    let reported = Plan { parts, ..plan.clone() };
+    let reported = Plan { parts, ..plan };
 
     let (log, earlier) = open_log(&place, &plan, resolved.bases(), shard)?;
     setup.write(&place)?;

@@ -633,6 +633,16 @@ fn unsent_requests_give_no_availability_but_the_rate_that_fits() {
 }
 
 #[test]
+fn expecting_linearizability_does_not_accuse_a_store_of_diverging() {
+    let line = "compare eventual --sim --seed 1 --time-limit 4s --expect linearizable --json";
+    let data = data(&TestDir::new().rashomon(&Vec::from_iter(line.split(' '))));
+    assert_eq!(violated_runs(&data, "eventual", "linearizable"), 1);
+    for guarantee in ["convergence", "no-lost-writes"] {
+        assert_eq!(violated_runs(&data, "eventual", guarantee), 0, "{guarantee}");
+    }
+}
+
+#[test]
 fn every_request_is_sent_at_a_low_rate_even_if_all_time_out() {
     for rate in ["3", "8", "19"] {
         let load = ["--schedule", "at 0s cut n1 | rest", "--runs", "5", "--rate", rate];
