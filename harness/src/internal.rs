@@ -36,7 +36,6 @@ pub mod plan {
     pub mod file { pub use crate::plan::file::*; }
     pub mod models { pub use crate::plan::models::*; }
     pub mod profile { pub use crate::plan::profile::*; }
-    pub mod streams { pub use crate::plan::streams::*; }
 }
 pub mod planning { pub use crate::planning::*; }
 pub mod results {
@@ -55,6 +54,7 @@ pub mod run {
     pub mod virtual_time { pub use crate::run::virtual_time::*; }
 }
 pub mod run_files { pub use crate::run_files::*; }
+pub mod streams { pub use crate::streams::*; }
 pub mod system {
     pub mod client_state { pub use crate::system::client_state::*; }
     pub mod cluster_state { pub use crate::system::cluster_state::*; }

@@ -36,6 +36,7 @@ pub mod operation; // Operations and their outcomes.
 mod retry; // Whether and where an operation is sent again.
 mod migrate; // Converts stored files to the current format.
 mod run_files; // A run's inputs, logs and secrets.
+mod streams; // The random streams that follow from a seed.
 mod workload; // Generators of operations, and the user's commands.
 mod events; // The faults and leaders in a history.
 pub mod plan; // Every choice of one run.

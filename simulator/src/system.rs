@@ -5,7 +5,7 @@ use rashomon_builtin::settings::live_config;
 use rashomon_builtin::settings::parse_store;
 use rashomon_checker::verdict::Guarantees;
 use rashomon_harness::internal::coordinator::probe::log::ProbeLog;
-use rashomon_harness::internal::plan::streams::{Stream, stream};
+use rashomon_harness::internal::streams::{Stream, stream};
 use rashomon_harness::plan::Plan;
 use rashomon_harness::system::{Profile, Unsuitable};
 use rashomon_nemesis::{FaultKind, FaultKinds};

@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use anyhow::Context;
 use rashomon_harness::internal::directory::store_name::as_given;
-use rashomon_harness::internal::plan::streams::{Stream, stream};
 use rashomon_harness::internal::planning::capabilities::Capabilities;
 use rashomon_harness::internal::planning::request::{Nemesis, Request};
+use rashomon_harness::internal::streams::{Stream, stream};
 use rashomon_harness::plan::Plan;
 use rashomon_harness::system::System;
 use rashomon_nemesis::internal::language::fault::Fault;

@@ -20,7 +20,7 @@ use crate::operation::entry::Entry;
 use crate::operation::entry::nanoseconds;
 use crate::operation::{Answer, Operation, Outcome};
 use crate::plan::Plan;
-use crate::plan::streams::{Stream, stream};
+use crate::streams::{Stream, stream};
 use crate::system::client_state::SessionId;
 use crate::system::missing_operation::MissingOperation;
 use crate::workload::Generator;

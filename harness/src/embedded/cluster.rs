@@ -28,7 +28,7 @@ use super::{Embedded, Setup, StartError, lock};
 use crate::client::{ClusterHandle, Endpoint};
 use crate::directory::run_dir::RunDir;
 use crate::plan::Plan;
-use crate::plan::streams::{Stream, stream};
+use crate::streams::{Stream, stream};
 use crate::system::cluster_state::Membership;
 use crate::system::membership::{Member, Reply, Task};
 use crate::system::{Applied, BoxFuture, Client, Cluster, Ended, Leader, SystemError, Unsettled};

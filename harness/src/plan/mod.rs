@@ -4,7 +4,6 @@ pub(crate) mod client_flags;
 pub(crate) mod file;
 pub(crate) mod models;
 pub(crate) mod profile;
-pub(crate) mod streams;
 
 use std::io;
 use std::path::Path;

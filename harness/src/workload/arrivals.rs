@@ -12,7 +12,7 @@ use rashomon_nemesis::internal::language::syntax::TextDuration;
 use super::Generator;
 use super::name::WorkloadName;
 use crate::operation::{Operation, Outcome};
-use crate::plan::streams::{Stream, stream};
+use crate::streams::{Stream, stream};
 
 /// Maximum number of clients in a script.
 pub(super) const CLIENTS_MAX: u16 = 10_000;

@@ -33,7 +33,7 @@ pub(super) const RANDOM_WALK: &str = "random walk";
 pub(super) const DRILL: &str = "drill";
 
 /// ID of the random number stream used to generate runs. It differs from every
-/// [`Stream`](rashomon_harness::internal::plan::streams::Stream).
+/// [`Stream`](rashomon_harness::internal::streams::Stream).
 const RNG_STREAM_ID: u64 = 300;
 /// Maximum number of attempts to generate a run that avoids reproducing a violation already found.
 const GENERATION_ATTEMPTS_MAX: usize = 24;

@@ -16,7 +16,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use rand_chacha::ChaCha8Rng;
-use rashomon_harness::internal::plan::streams::{Stream, stream};
+use rashomon_harness::internal::streams::{Stream, stream};
 use rashomon_nemesis::{Direction, Grudge, LinkFault, Node};
 use rashomon_stores::internal::invariants::RaftInvariants;
 use rashomon_stores::internal::raft::log::{HardState, Payload, Record, Term};

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
-use rashomon_harness::internal::plan::streams::{Stream, stream};
+use rashomon_harness::internal::streams::{Stream, stream};
 use rashomon_stores::internal::observe::cut::Cut;
 use rashomon_stores::internal::observe::mutants::Bug;
 use rashomon_stores::internal::observe::snapshot::Part;

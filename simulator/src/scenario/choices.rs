@@ -12,7 +12,7 @@ use rashomon_builtin::profile;
 use rashomon_builtin::settings::parse_store;
 use rashomon_checker::history::Value;
 use rashomon_harness::internal::plan::client_flags::ClientFlags;
-use rashomon_harness::internal::plan::streams::{Stream, stream};
+use rashomon_harness::internal::streams::{Stream, stream};
 use rashomon_harness::internal::workload::arrivals::Planned;
 use rashomon_harness::internal::workload::script::Script;
 use rashomon_harness::plan::WorkloadName;

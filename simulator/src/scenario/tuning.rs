@@ -4,7 +4,7 @@
 //! name, as in `raft:reads=lease@default`.
 
 use rashomon_builtin::settings::parse_store;
-use rashomon_harness::internal::plan::streams::{Stream, stream};
+use rashomon_harness::internal::streams::{Stream, stream};
 use rashomon_stores::internal::catalogue::Store;
 use rashomon_stores::internal::raft::settings::Election;
 use rashomon_stores::internal::tuning::random_election_timeouts;

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
-use rashomon_harness::internal::plan::streams::{Stream, stream};
+use rashomon_harness::internal::streams::{Stream, stream};
 use rashomon_harness::internal::workload::script::Script;
 use rashomon_harness::system::Profile;
 use rashomon_nemesis::Schedule;

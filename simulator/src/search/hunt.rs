@@ -5,7 +5,7 @@
 
 use rand::RngExt;
 use rashomon_builtin::settings::parse_store;
-use rashomon_harness::internal::plan::streams::{Stream, stream};
+use rashomon_harness::internal::streams::{Stream, stream};
 use rashomon_harness::internal::workload::script::Script;
 use rashomon_harness::plan::Plan;
 use rashomon_nemesis::FaultKinds;

@@ -6,9 +6,9 @@ use rashomon_checker::internal::verdict::outcomes::Outcomes;
 use rashomon_harness::internal::judge::check::{Scope, judge_events};
 use rashomon_harness::internal::judge::signature::Signature;
 use rashomon_harness::internal::notes::note::{Note, NoteKind};
-use rashomon_harness::internal::plan::streams::{Stream, stream};
 use rashomon_harness::internal::results::cause::Cause;
 use rashomon_harness::internal::run::own_program::own_program_command;
+use rashomon_harness::internal::streams::{Stream, stream};
 use rashomon_harness::internal::workload::script::Script;
 use rashomon_harness::plan::Plan;
 

@@ -9,15 +9,13 @@ use std::time::{Duration, Instant};
 use cpu_time::ProcessTime;
 use rashomon_checker::history::Format;
 use rashomon_checker::internal::history::read::{ReadOptions, load_file};
+use rashomon_checker::internal::linearizability::check;
+use rashomon_checker::internal::linearizability::verdict::Verdict;
+use rashomon_checker::internal::model::built_in::Model;
 use rashomon_checker::verdict::Limit;
 use rashomon_checker::{History, Options};
-use rashomon_checker::internal::linearizability::verdict::Verdict;
-use rashomon_checker::internal::linearizability::check;
-use rashomon_checker::internal::model::built_in::Model;
 
 use crate::workload::Workload;
-
-
 
 const OPERATIONS: usize = 1_000_000;
 const ROUNDS: usize = 5;

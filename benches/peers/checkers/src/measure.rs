@@ -9,18 +9,16 @@ use std::path::Path;
 use std::time::Duration;
 
 use cpu_time::ProcessTime;
-use serde::{Deserialize, Serialize};
 use rashomon_checker::internal::history::read::{ReadOptions, load_file};
-use rashomon_checker::{History, Options};
-use rashomon_checker::internal::linearizability::verdict::Verdict;
 use rashomon_checker::internal::linearizability::check;
+use rashomon_checker::internal::linearizability::verdict::Verdict;
 use rashomon_checker::internal::model::built_in::Model;
+use rashomon_checker::{History, Options};
+use serde::{Deserialize, Serialize};
 
 use crate::compare::{TOOLS, name};
 use crate::peers::Peer;
 use crate::workload::Workload;
-
-
 
 /// Time and memory used by one check.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]

@@ -9,14 +9,13 @@ use std::fmt::Debug;
 use std::hash::Hash;
 use std::marker::PhantomData;
 
-use stateright::semantics::{ConsistencyTester, LinearizabilityTester, SequentialSpec};
-use todc_utils::{Action, WGLChecker};
-use rashomon_checker::internal::history::operation;
 use rashomon_checker::History;
 use rashomon_checker::history::Value;
+use rashomon_checker::internal::history::operation;
+use stateright::semantics::{ConsistencyTester, LinearizabilityTester, SequentialSpec};
+use todc_utils::{Action, WGLChecker};
 
 use Operation::{Cas, Put, Read, Take, Write};
-
 
 /// An operation with its result.
 #[derive(Clone, Copy, Debug)]
@@ -27,7 +26,6 @@ pub(crate) enum Operation {
     Put(i64),
     Take(Option<i64>),
 }
-
 
 /// Sequential specification of a shared object.
 pub(crate) trait Object:

@@ -10,17 +10,15 @@ use std::io;
 use std::path::Path;
 
 use rashomon_checker::History;
-use rashomon_checker::internal::history::event::{Event, EventType};
 use rashomon_checker::history::{Format, Value};
+use rashomon_checker::internal::history::event::{Event, EventType};
 use rashomon_checker::internal::history::pairing::HistoryError;
 
 use crate::peers::{Check, Peer, Queue, Register, Stack};
 use crate::simulation::{simulate, write};
+use Workload::{Repeated, Unique};
 use registers::Registers;
 use structures::Structure;
-use Workload::{Repeated, Unique};
-
-
 
 /// An object type and the mix of operations on it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,7 +36,6 @@ pub(crate) enum Workload {
     Queue,
     Stack,
 }
-
 
 impl Workload {
     /// The workloads in the comparison.

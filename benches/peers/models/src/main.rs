@@ -18,16 +18,15 @@ use std::time::Duration;
 
 use clap::Parser;
 use cpu_time::ProcessTime;
+use rashomon_checker::internal::linearizability::verdict::Verdict;
+use rashomon_checker::verdict::Limit;
+use rashomon_checker::{Options, Recorder, SequentialModel};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use wait_timeout::ChildExt;
-use rashomon_checker::verdict::Limit;
-use rashomon_checker::{Options, Recorder, SequentialModel};
-use rashomon_checker::internal::linearizability::verdict::Verdict;
 
 use models::{Kv, Object, PorcupineModel, Queue, RashomonModel, Register, Stream};
 use workload::{Record, Violations, Workload};
-
 
 /// Compare checkers on user-defined models and print a table
 #[derive(Debug, Parser)]

@@ -5,17 +5,15 @@ use std::fs::{self, File};
 use std::io::{BufRead, Write};
 use std::path::{Path, PathBuf};
 
-use serde::{Deserialize, Serialize};
+use rashomon_checker::history::Value;
 use rashomon_checker::internal::history::operation::{NEVER, Outcome};
 use rashomon_checker::internal::history::read::{ReadOptions, load_file};
-use rashomon_checker::history::Value;
 use rashomon_checker::verdict::ModelProgram;
 use rashomon_checker::{Options, SequentialModel, Spec, VerdictKind};
+use serde::{Deserialize, Serialize};
 
 use crate::workload::Record;
 use crate::{Arguments, Cost, format_seconds, format_thousands, measure_in_child_process};
-
-
 
 /// The name of this workload for `--measure`.
 pub(crate) const NAME: &str = "text";

@@ -10,8 +10,6 @@ use rashomon_stores::internal::raft::{Options, Raft};
 
 use crate::{HEARTBEAT, NODES};
 
-
-
 struct RaftHeartbeatSubject;
 
 impl Subject for RaftHeartbeatSubject {

@@ -40,7 +40,7 @@ use crate::coordinator::machine::Run;
 use crate::directory::run_dir::RunDir;
 use crate::notes::note::{Note, NoteKind};
 use crate::plan::Plan;
-use crate::plan::streams::{Stream, stream};
+use crate::streams::{Stream, stream};
 use crate::workload::commands::Commands;
 use crate::workload::commands::operations::unix_time;
 use crate::workload::commands::properties::{Property, PropertyKind};
