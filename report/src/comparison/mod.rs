@@ -185,9 +185,11 @@ pub(crate) fn warning_lines(stores: &[StoreSummary]) -> Vec<String> {
 pub(crate) fn format_count_range(anomaly: &AnomalyCount) -> String {
     let counts = || anomaly.by_run.iter().map(|count| *count as usize);
     let range = counts().min().zip(counts().max()).filter(|_| anomaly.by_run.len() > 1);
-    range.map_or(String::new(), |(low, high)| {
-        format!(" ({} to {} per run)", count(low), count(high))
-    })
+    match range {
+        None => String::new(),
+        Some((low, high)) if low == high => format!(" ({} per run)", count(low)),
+        Some((low, high)) => format!(" ({} to {} per run)", count(low), count(high)),
+    }
 }
 
 /// Explains how a store can lose writes although `no-lost-writes` held.

@@ -74,11 +74,17 @@ impl Formats<'_> {
             reasons
                 .push((verdict_of(&[line], 1), format!("{}, seed {seed}: {why}", cell.system())));
         }
-        let count = format!("{} of {planned} combinations of store and seed", lines.len());
+        let count = format!("{} of {planned}", lines.len());
         if (lines.len() as u64) < planned {
-            reasons.push((VerdictKind::Unknown, format!("only {count} have run")));
+            reasons.push((
+                VerdictKind::Unknown,
+                format!("combinations of store and seed that have run: {count}"),
+            ));
         } else if reasons.is_empty() {
-            reasons.push((VerdictKind::Valid, format!("{count} are valid")));
+            reasons.push((
+                VerdictKind::Valid,
+                format!("valid combinations of store and seed: {count}"),
+            ));
         }
         self.print_text(format_verdicts(&reasons, &self.look()));
         let verdict = verdict_of(lines, planned);

@@ -4,9 +4,10 @@
 //! PODC 1987 (push-pull with a random partner). An exchange has three rounds: the Merkle tree's
 //! leaves, the keys in the leaves that differ, and the states of the keys that differ.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use rand::RngExt;
+use rustc_hash::FxHashMap;
 
 use super::Eventual;
 use super::events::Note;
@@ -25,7 +26,7 @@ impl Eventual {
             return;
         }
         let peer = self.others[self.rng.random_range(0..self.others.len())];
-        self.send(peer, Body::Leaves(self.tree.leaves().to_vec()), out);
+        self.send(peer, Body::Leaves(self.tree.digests().to_vec()), out);
     }
 
     /// Compares a peer's Merkle leaf hashes with the local ones, and responds with the keys under
@@ -36,7 +37,7 @@ impl Eventual {
         theirs: &[u64],
         out: &mut Effects<Self>,
     ) {
-        let own = self.tree.leaves();
+        let own = self.tree.digests();
         let count = own.len();
         if theirs.len() != count {
             let why = "the sender's Merkle tree has a different number of leaves";
@@ -52,21 +53,15 @@ impl Eventual {
         if differing.is_empty() {
             return;
         }
-        let mut by_leaf: BTreeMap<usize, Vec<(Key, u64)>> = BTreeMap::new();
-        for (key, stored) in &self.objects {
-            let leaf = self.tree.leaf_index(key);
-            if own[leaf] != theirs[leaf] {
-                by_leaf.entry(leaf).or_default().push((key.clone(), stored.digest));
-            }
-        }
         let (mut leaves, mut keys) = (Vec::new(), Vec::new());
         for leaf in differing {
-            let leaf_keys = by_leaf.remove(&leaf).unwrap_or_default();
-            if !leaves.is_empty() && keys.len() + leaf_keys.len() > self.options.keys_max {
+            let before = keys.len();
+            keys.extend(self.tree.leaf(leaf).map(|(key, stored)| (key.clone(), stored.digest)));
+            if !leaves.is_empty() && keys.len() > self.options.keys_max {
+                keys.truncate(before);
                 break;
             }
             leaves.push(leaf);
-            keys.extend(leaf_keys);
         }
         self.send(from, Body::Keys { leaves, keys }, out);
     }
@@ -80,15 +75,14 @@ impl Eventual {
         theirs: Vec<(Key, u64)>,
         out: &mut Effects<Self>,
     ) {
-        let leaves: BTreeSet<usize> = leaves.iter().copied().collect();
-        let theirs: BTreeMap<Key, u64> = theirs.into_iter().collect();
-        let own =
-            self.objects.iter().filter(|(key, _)| leaves.contains(&self.tree.leaf_index(key)));
-        let mut differing: BTreeSet<Key> = own
-            .filter(|(key, stored)| theirs.get(*key) != Some(&stored.digest))
-            .map(|(key, _)| key.clone())
-            .collect();
-        differing.extend(theirs.into_keys().filter(|key| !self.objects.contains_key(key)));
+        let mut theirs: FxHashMap<Key, u64> = theirs.into_iter().collect();
+        let mut differing = BTreeSet::new();
+        for (key, stored) in leaves.iter().flat_map(|leaf| self.tree.leaf(*leaf)) {
+            if theirs.remove(key) != Some(stored.digest) {
+                differing.insert(key.clone());
+            }
+        }
+        differing.extend(theirs.into_keys());
         if differing.is_empty() {
             return;
         }

@@ -17,7 +17,7 @@
 //! | `commands` | executing a command on the state of a key |
 //! | `hinted_handoff` | hinted handoff (§4.6) |
 //! | `anti_entropy` | anti-entropy (§4.7) |
-//! | `merkle_tree` | the Merkle tree of a node's data |
+//! | `merkle_tree` | a node's data in memory, by Merkle leaf |
 //! | `tombstones` | garbage collection of tombstones |
 //! | [`message`] | peer messages |
 //! | [`mutants`] | planted bugs; the other modules are correct without their `planted!` statements |
@@ -68,7 +68,7 @@ use crate::replica::{
 use coordinator::PendingRequest;
 use events::Note;
 use hinted_handoff::HandoffHints;
-use merkle_tree::MerkleTree;
+use merkle_tree::{MerkleTree, StoredObject};
 use message::{Body, Message};
 use mutants::Bug;
 use object::{Object, Rule};
@@ -158,15 +158,6 @@ pub(crate) fn slot(key: &Key) -> Slot {
     Slot::Named(OBJECTS_NAMESPACE, key.clone())
 }
 
-/// A key's state, with its hash for the Merkle tree.
-#[derive(Clone, Debug)]
-struct StoredObject {
-    object: Arc<Object>,
-    digest: u64,
-    /// Sequence number of the disk write that persists this state.
-    ticket: Ticket,
-}
-
 /// A node of an eventual store.
 #[derive(Clone, Debug)]
 pub struct Eventual {
@@ -184,7 +175,6 @@ pub struct Eventual {
     clock: Clock,
     /// Sequence number of this node's last update, from which update IDs (dots) are generated.
     count: u64,
-    objects: BTreeMap<Key, StoredObject>,
     tree: MerkleTree,
     /// Client requests that are waiting for other replicas, by a locally assigned ID.
     pending: BTreeMap<u64, PendingRequest>,
@@ -231,7 +221,6 @@ impl Replica for Eventual {
             wall_clock_lag: Duration::ZERO,
             clock: Clock::default(),
             count: 0,
-            objects: BTreeMap::new(),
             pending: BTreeMap::new(),
             hints: HandoffHints::default(),
             tombstones: BTreeMap::new(),
@@ -285,9 +274,20 @@ impl Replica for Eventual {
 
 /// Accessors for the invariant checker.
 impl Eventual {
-    /// Iterates over all keys and their states, including tombstones.
+    /// Iterates over all keys and their states, including tombstones. Nodes with the same keys have
+    /// them in the same order.
     pub fn objects(&self) -> impl Iterator<Item = (&Key, &Object)> {
-        self.objects.iter().map(|(key, stored)| (key, &*stored.object))
+        (0..self.leaf_digests().len()).flat_map(|leaf| self.objects_in_leaf(leaf))
+    }
+
+    /// Returns the digests of the Merkle tree's leaves. Each changes with any key under its leaf.
+    pub(crate) fn leaf_digests(&self) -> &[u64] {
+        self.tree.digests()
+    }
+
+    /// Iterates over the keys under one Merkle leaf, and their states.
+    pub(crate) fn objects_in_leaf(&self, leaf: usize) -> impl Iterator<Item = (&Key, &Object)> {
+        self.tree.leaf(leaf).map(|(key, stored)| (key, &*stored.object))
     }
 }
 
@@ -302,7 +302,8 @@ impl Eventual {
                     latest = latest.max(at);
                 }
                 (Slot::Named(OBJECTS_NAMESPACE, key), Record::Object(object)) => {
-                    latest = latest.max(object.context().latest);
+                    latest =
+                        object.versions.iter().map(|version| version.at).fold(latest, Stamp::max);
                     self.insert_in_memory(&key, object, Ticket::NONE);
                 }
                 (slot, _) => {
@@ -439,37 +440,30 @@ impl Eventual {
     fn insert_in_memory(&mut self, key: &Key, object: Arc<Object>, ticket: Ticket) {
         let digest = object.digest(key);
         self.track_tombstone(key, &object, digest);
-        self.tree.xor_digest(key, digest);
-        if let Some(before) =
-            self.objects.insert(key.clone(), StoredObject { object, digest, ticket })
-        {
-            self.tree.xor_digest(key, before.digest);
-        }
+        self.tree.insert(key, StoredObject { object, digest, ticket });
     }
 
     fn remove_from_memory(&mut self, key: &Key) {
         self.tombstones.remove(key);
-        if let Some(before) = self.objects.remove(key) {
-            self.tree.xor_digest(key, before.digest);
-        }
+        self.tree.remove(key);
     }
 
     fn get(&self, key: &Key) -> Option<&Object> {
-        self.objects.get(key).map(|stored| &*stored.object)
+        self.tree.get(key).map(|stored| &*stored.object)
     }
 
     /// Returns the state of `key`, or an empty state if the key is absent.
     fn object(&self, key: &Key) -> Arc<Object> {
-        self.objects.get(key).map(|stored| stored.object.clone()).unwrap_or_default()
+        self.tree.get(key).map(|stored| stored.object.clone()).unwrap_or_default()
     }
 
     fn digest(&self, key: &Key) -> u64 {
-        self.objects.get(key).map_or(0, |stored| stored.digest)
+        self.tree.get(key).map_or(0, |stored| stored.digest)
     }
 
     /// Returns the sequence number of the disk write that persists the state of `key`.
     fn last_write_of_key(&self, key: &Key) -> Ticket {
-        self.objects.get(key).map_or(Ticket::NONE, |stored| stored.ticket)
+        self.tree.get(key).map_or(Ticket::NONE, |stored| stored.ticket)
     }
 
     fn merge_rule(&self) -> Rule {

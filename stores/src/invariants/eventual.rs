@@ -14,6 +14,7 @@ use crate::clock::dotted::{Dot, Dotted};
 use crate::clock::hybrid::Stamp;
 use crate::eventual::events::Note;
 use crate::eventual::message::{Body, Message};
+use crate::eventual::object::Object;
 use crate::eventual::settings::{Conflicts, Settings};
 use crate::eventual::{Eventual, Record, slot};
 use crate::kv::Key;
@@ -32,6 +33,8 @@ pub(crate) struct EventualInvariants {
     changes: BTreeMap<Dot, (Key, Stamp, Value)>,
     /// Version vector of the tombstones that each node has garbage-collected, by key.
     collected: BTreeMap<(NodeId, Key), Dotted>,
+    /// The digests of each node's Merkle leaves at its last check.
+    checked_leaves: BTreeMap<NodeId, Vec<u64>>,
     coverage: CoverageCounters,
 }
 
@@ -55,13 +58,34 @@ impl EventualInvariants {
             settings,
             changes: BTreeMap::new(),
             collected: BTreeMap::new(),
+            checked_leaves: BTreeMap::new(),
             coverage: CoverageCounters::default(),
         }
     }
 
-    fn check_node(&mut self, node: NodeId, core: &Eventual) -> Result<(), InvariantViolation> {
+    /// Checks the keys of a node under the leaves that have changed since its last check, or under
+    /// all leaves if `whole` is set.
+    fn check_node(
+        &mut self,
+        node: NodeId,
+        core: &Eventual,
+        whole: bool,
+    ) -> Result<(), InvariantViolation> {
+        let digests = core.leaf_digests();
+        let checked = self.checked_leaves.remove(&node).filter(|_| !whole).unwrap_or_default();
+        let changed = (0..digests.len()).filter(|leaf| checked.get(*leaf) != digests.get(*leaf));
+        self.check_objects(node, changed.flat_map(|leaf| core.objects_in_leaf(leaf)))?;
+        self.checked_leaves.insert(node, digests.to_vec());
+        Ok(())
+    }
+
+    fn check_objects<'a>(
+        &mut self,
+        node: NodeId,
+        objects: impl Iterator<Item = (&'a Key, &'a Object)>,
+    ) -> Result<(), InvariantViolation> {
         let violation = |what: String| Err(InvariantViolation::new("dots name changes", what));
-        for (key, object) in core.objects() {
+        for (key, object) in objects {
             let versions = &object.versions;
             if self.settings.conflicts == Conflicts::LastWriter && versions.len() > 1 {
                 return violation(format!(
@@ -172,9 +196,9 @@ impl InvariantChecker<Eventual> for EventualInvariants {
     fn glanced(
         &mut self,
         cores: &[(NodeId, &Eventual)],
-        _: bool,
+        whole: bool,
     ) -> Result<(), InvariantViolation> {
-        cores.iter().try_for_each(|(node, core)| self.check_node(*node, core))
+        cores.iter().try_for_each(|(node, core)| self.check_node(*node, core, whole))
     }
 
     fn sightings(&self) -> Vec<(&'static str, u64)> {
@@ -199,7 +223,7 @@ mod tests {
     use super::*;
     use crate::clock::dotted::Dotted;
     use crate::eventual::Options;
-    use crate::eventual::object::{Object, Version};
+    use crate::eventual::object::Version;
     use crate::replica::effects::Effects;
     use crate::replica::{Replica, Setup};
 
