@@ -1,7 +1,6 @@
 //! Simulated clients. They share the retry logic of live clients ([`retry`](rashomon_harness::internal::retry)),
 //! but exchange requests and responses as values instead of over HTTP.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,6 +18,7 @@ use rashomon_stores::internal::kv::context::Context;
 use rashomon_stores::internal::kv::session::Session;
 use rashomon_stores::kv::{self, Output, Rejection};
 use rashomon_stores::replica::{Refusal, Request as StoreRequest, RequestId};
+use rustc_hash::FxHashMap;
 
 use super::outputs::Response;
 use crate::scenario::NODES_MAX;
@@ -41,7 +41,7 @@ pub(crate) struct Client {
     /// The pending operation.
     pub(crate) operation: Option<PendingOperation>,
     /// The causal context of each key, for stores that return one.
-    contexts: BTreeMap<kv::Key, Context>,
+    contexts: FxHashMap<kv::Key, Context>,
     /// The client's session ID, which the store uses to deduplicate writes.
     session: Arc<str>,
     options: ClientOptions,
@@ -83,7 +83,7 @@ pub(crate) struct PendingOperation {
 impl Client {
     /// Creates a client for a cluster of `nodes` nodes that contacts `home` first.
     pub(crate) fn new(home: Node, nodes: u16, worker: Worker, options: ClientOptions) -> Self {
-        let contexts = BTreeMap::new();
+        let contexts = FxHashMap::default();
         Client {
             location: home,
             home,

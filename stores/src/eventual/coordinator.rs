@@ -17,6 +17,7 @@ use std::sync::Arc;
 
 use super::commands::CommandResult;
 use super::events::Note;
+use super::merkle_tree::StoredObject;
 use super::message::Body;
 use super::mutants::Bug;
 use super::object::Object;
@@ -207,12 +208,12 @@ impl Eventual {
             }
             AwaitedQuorum::ReadQuorum { digests, .. } => {
                 self.reads += 1;
-                let object = self.object(&key);
+                let StoredObject { object, digest, ticket } = self.stored(&key);
                 let (context, output) = (object.context(), Box::new(object.value()));
                 let reply = Ok(Output::Causal { context, output });
                 // The reply need not wait for writes to other keys to become durable.
-                out.reply_after(self.last_write_of_key(&key), request, reply);
-                self.read_repair(&key, object, digests, out);
+                out.reply_after(ticket, request, reply);
+                self.read_repair(&key, object, digest, digests, out);
             }
         }
         true
@@ -235,20 +236,21 @@ impl Eventual {
 
     /// Returns `true` if the local state of `key` includes the updates in `needs`.
     fn has_seen(&self, key: &Key, needs: &Dotted) -> bool {
-        self.get(key).map_or(needs.is_empty(), |own| own.seen.covers(needs))
+        needs.is_empty() || self.get(key).is_some_and(|own| own.seen.covers(needs))
     }
 
-    /// Performs read repair: sends the merged state to the replicas that returned a different one.
+    /// Performs read repair: sends the merged state, whose digest is `own`, to the replicas that
+    /// returned a different one.
     fn read_repair(
         &mut self,
         key: &Key,
         object: Arc<Object>,
+        own: u64,
         digests: BTreeMap<NodeId, u64>,
         out: &mut Effects<Self>,
     ) {
         planted!(self.options, RepairsAll
             => return self.broadcast(&Body::Store { key: key.clone(), object }, out));
-        let own = self.digest(key);
         let stale: Vec<NodeId> =
             digests.into_iter().filter(|(_, digest)| *digest != own).map(|(id, _)| id).collect();
         if stale.is_empty() {

@@ -461,9 +461,10 @@ impl Eventual {
         self.tree.get(key).map_or(0, |stored| stored.digest)
     }
 
-    /// Returns the sequence number of the disk write that persists the state of `key`.
-    fn last_write_of_key(&self, key: &Key) -> Ticket {
-        self.tree.get(key).map_or(Ticket::NONE, |stored| stored.ticket)
+    /// Returns the state of `key` with its digest and its disk write, in one lookup.
+    fn stored(&self, key: &Key) -> StoredObject {
+        let absent = || StoredObject { object: Arc::default(), digest: 0, ticket: Ticket::NONE };
+        self.tree.get(key).map_or_else(absent, StoredObject::clone)
     }
 
     fn merge_rule(&self) -> Rule {
