@@ -14,7 +14,9 @@ pub use {
     rashomon_checker::history::Value,
     rashomon_checker::verdict::{Guarantees, Report},
     rashomon_checker::{Options, Recorder, SequentialModel, Spec, TypedHistory, VerdictKind},
-    rashomon_harness::embedded::{Attempt, Embedded, InProcess, Network, Setup, StartError},
+    rashomon_harness::embedded::{
+        AppliedLog, Attempt, BufferedDisk, Embedded, InProcess, Network, Setup, StartError,
+    },
     rashomon_harness::operation::Operation,
     rashomon_harness::plan::Plan,
     rashomon_harness::run::{Runner, run_dir::RunDir},

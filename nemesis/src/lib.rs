@@ -25,6 +25,7 @@ pub mod internal;
 pub use language::action::Action;
 pub use language::fault::file_fault::FileFault;
 pub use language::fault::link_fault::{LinkFault, Rate};
+pub use language::fault::message_kind::MessageKind;
 pub use language::fault::node_fault::{Jump, NodeFault, Part, Percent};
 pub use language::fault::shutdown::Shutdown;
 pub use language::grudge::{Block, Direction, Grudge};

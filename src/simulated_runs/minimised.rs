@@ -55,6 +55,7 @@ pub(super) fn minimise(
         proof: described.proof,
         nodes,
         other_symptom: None,
+        evidence: None,
     };
     let saved =
         save_report(&mut run, task.directory, &(task.name.to_owned() + MinimisedRun::SUFFIX));

@@ -195,7 +195,7 @@ impl<'a> CampaignExecutor<'a> {
     /// Executes one run and returns its record. Returns `None` if the run was interrupted without a
     /// result. Also returns `None` for a run of a hunt, whose record is passed to `log`
     /// instead.
-    fn execute_run(&self, slot: Slot, log: &dyn Fn(&Entry)) -> Option<Line> {
+    fn execute_run(&self, slot: Slot, log: &(dyn Fn(&Entry) + Sync)) -> Option<Line> {
         let Job { part, work } = &self.jobs[slot.part];
         let started = Instant::now();
         // A panic in one run must not abort the others.

@@ -35,6 +35,10 @@ impl Executor for CampaignExecutor<'_> {
         CampaignExecutor::is_stopped(self)
     }
 
+    fn threads(&self) -> usize {
+        self.limits.jobs
+    }
+
     fn directory(&self) -> &Path {
         self.directory
     }

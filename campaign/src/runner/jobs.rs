@@ -23,6 +23,7 @@ use rashomon_search::campaign::log::Loaded;
 use rashomon_search::campaign::plan::{Part, Plan as Campaign};
 use rashomon_search::comparison::plan::Mode;
 use rashomon_search::hunt::scheduler::Hunter;
+use rashomon_search::hunt::walk::library::Library;
 use rashomon_search::hunt::walk::simulated::SimulatedRun;
 use rashomon_search::triage::evidence::Line;
 use rashomon_search::triage::record::Cell;
@@ -199,8 +200,12 @@ pub fn build_live_run_plan(
             writes: (plan.rate * plan.time_limit_s / 2.0) as u64,
             time_limit: plan.time_limit(),
         };
-        let lines = run
-            .library_walks(store.properties().admin_actions, &mut stream(seed, Stream::LinkFault));
+        let properties = store.properties();
+        let library = Library {
+            survives_minority: plan.nodes <= properties.survives_minority_of,
+            admin_actions: properties.admin_actions,
+        };
+        let lines = library.walk(&run, &mut stream(seed, Stream::LinkFault));
         let schedule = Draft::new(seed, lines).expand();
         plan.faults = FaultPlan::Given(schedule.context("--time-limit is too long for a walk")?);
     }

@@ -13,6 +13,7 @@ use rashomon_search::campaign::summary::Summary;
 use rashomon_search::hunt::scheduler::minimiser;
 use rashomon_search::hunt::state::Reproduction;
 use rashomon_search::triage::evidence::Evidence;
+use rashomon_search::triage::record::Record;
 
 use super::executor::CampaignExecutor;
 use super::jobs::JobKind;
@@ -52,6 +53,7 @@ impl CampaignExecutor<'_> {
         let name = line.record.run.as_ref()?;
         let whole = RunDir::open(self.directory.join(name));
         let results = Results::read(&whole).ok()??;
+        self.environment.observer.minimising_schedule(&line.record);
         let budget = self.limits.minimising_time;
         let mut found = minimiser::shrink(self, (store, &results.plan), (&whole, &results), budget);
 
@@ -73,6 +75,8 @@ impl CampaignExecutor<'_> {
         let described = describe(&short, &cell, symptom);
         let other_symptom = (*symptom != violation).then(|| symptom.clone());
         let steps = found.minimised.timeline.lines();
+        let mut evidence = Evidence::of_run(&short, &directory);
+        evidence.add_logs(&directory, &Record::of(&cell, &short), &self.ordinary);
         let result = MinimisedRun {
             cell,
             seed,
@@ -86,6 +90,7 @@ impl CampaignExecutor<'_> {
             proof: described.proof,
             nodes: None,
             other_symptom,
+            evidence: Some(evidence),
         };
         stored.minimised.results.push(result);
         Some(found)

@@ -69,6 +69,9 @@ pub trait Observer: Sync {
     /// Called once a campaign's runs have finished, before their violations are minimised.
     fn all_runs_finished(&self) {}
 
+    /// Called before the schedule of a run in virtual time is minimised.
+    fn minimising_schedule(&self, _record: &Record) {}
+
     /// Called when a hunt's scheduler has something to report.
     fn hunt_progressed(&self, _progress: Progress<'_>) {}
 

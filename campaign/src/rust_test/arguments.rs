@@ -1,6 +1,7 @@
 //! Turns the options of a Rust test into the settings of its campaign.
 
 use std::num::NonZeroU16;
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,6 +23,8 @@ use crate::runner::jobs::{
 
 /// The number of runs that cannot be executed after which the others would probably fail alike.
 const ERRORS_MAX: u32 = 3;
+/// The default seeds in virtual time, where a run is cheap and many bugs need more than ten.
+const VIRTUAL_SEEDS: RangeInclusive<u64> = 1..=100;
 
 /// The options of a test. Apart from the last three, they mean the same as in `rashomon campaign`.
 #[derive(Clone, Debug, Parser)]
@@ -65,8 +68,11 @@ impl Arguments {
         store: &Arc<dyn System>,
     ) -> anyhow::Result<(CampaignSettings, Vec<String>)> {
         let (jobs, mut notes) = self.expand_jobs(store)?;
-        let (mut settings, of_store) =
-            CampaignSettings::new(jobs, self.plan.campaign_seeds()?, self.jobs)?;
+        let seeds = match self.plan.seed_range() {
+            None if store.properties().has_virtual_time => VIRTUAL_SEEDS,
+            _ => self.plan.campaign_seeds()?,
+        };
+        let (mut settings, of_store) = CampaignSettings::new(jobs, seeds, self.jobs)?;
         notes.extend(of_store);
         settings.plan.repeat = self.repeat.map_or(1, |times| times.get().into());
         settings.time_budget = self.time_budget;

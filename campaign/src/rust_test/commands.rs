@@ -1,5 +1,7 @@
 //! The commands that repeat a run of a Rust test.
 
+use std::path::Path;
+
 use rashomon_checker::internal::common::text::quote;
 use rashomon_harness::plan::Plan;
 
@@ -30,8 +32,10 @@ impl Commands {
         Ok(Commands { test, options })
     }
 
-    pub(super) fn of_seed(&self, seed: u64) -> String {
-        self.with(&format!("--seed {seed}"))
+    /// Returns the command for `seed`, with the `schedule` in a file in place of the seed's own.
+    pub(super) fn of_seed(&self, seed: u64, schedule: Option<&Path>) -> String {
+        let schedule = schedule.map(|path| format!(" --schedule {}", quote(path.display())));
+        self.with(&format!("--seed {seed}{}", schedule.unwrap_or_default()))
     }
 
     /// Returns the command for `plan`, which differs from that of its seed in its faults, length or load.

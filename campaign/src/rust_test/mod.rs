@@ -98,7 +98,7 @@ impl<E: Embedded> Test<E> {
     }
 
     /// Runs the nodes in virtual time, which is much faster, and minimises a failing schedule. The
-    /// default faults are then a random walk over partitions, delays, kills, pauses and admin actions.
+    /// default is then 100 seeds, each with random partitions, delays, kills, pauses and admin actions.
     ///
     /// The nodes must wait only for `tokio::time`, their own tasks and the
     /// [`Network`](crate::Network). The test binary needs [`virtual_std!`](crate::virtual_std).

@@ -13,12 +13,12 @@ use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::System;
 use rashomon_nemesis::internal::os::virtual_std;
-use rashomon_search::triage::record::{Cell, Ending};
+use rashomon_search::triage::record::{Cell, Ending, Record};
 use tokio::sync::watch;
 
 use super::commands::{Commands, VARIABLE};
 use super::options::TestOptions;
-use super::summary::summarise;
+use super::summary::{print_past_capture, summarise};
 use crate::output::OutputKind;
 use crate::runner::campaign::Campaign;
 use crate::runner::{Environment, Observer};
@@ -32,10 +32,16 @@ pub(super) struct Invocation {
     pub(super) new_store: fn(TestSettings) -> Arc<dyn VirtualTime>,
 }
 
-/// A test shows no progress.
-struct Silent;
+/// Prints a violation before it is minimised, because a CI job may kill the test meanwhile. It shows no other
+/// progress.
+struct EarlyVerdict;
 
-impl Observer for Silent {
+impl Observer for EarlyVerdict {
+    fn minimising_schedule(&self, Record { cell, seed, why, .. }: &Record) {
+        let (store, why) = (&cell.store, why.lines().next().unwrap_or_default());
+        print_past_capture(format!("{store}: minimising the VIOLATION of seed {seed}: {why}\n"));
+    }
+
     fn live_run_checked(&self, _cell: &Cell, _results: &Results) {}
 
     fn save_failed(&self, message: &str) {
@@ -58,7 +64,7 @@ pub(super) fn run(test: Invocation) -> anyhow::Result<(Ending, String)> {
     let properties = Properties { has_unstated_clocks, ..Properties::default() };
     let of_store = commands.clone();
     let store = (test.new_store)(TestSettings {
-        command: Some(Arc::new(move |plan| of_store.of_seed(plan.seed))),
+        command: Some(Arc::new(move |plan, schedule| of_store.of_seed(plan.seed, schedule))),
         properties,
         has_virtual_time: test.is_simulated,
         prints_logs: arguments.once,
@@ -75,7 +81,7 @@ pub(super) fn run(test: Invocation) -> anyhow::Result<(Ending, String)> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     let (_never_stops, stop) = watch::channel(false);
     let environment =
-        Environment { runtime: &runtime, stop, observer: &Silent, simulate_plan: None };
+        Environment { runtime: &runtime, stop, observer: &EarlyVerdict, simulate_plan: None };
     let result = Campaign::open(&settings, directory.path())?.run(environment);
     // A node that blocks must not keep the test from ending.
     runtime.shutdown_background();

@@ -129,7 +129,6 @@ fn log_excerpt(run: &RunDir, has_details: bool) -> Option<String> {
 }
 
 /// Warns if a VALID campaign tested much less than it should have, or its store stopped taking writes.
-/// Cargo hides the output of a test that passes, but only what the printing macros write.
 fn warn_past_capture(store: &str, summary: &Summary) {
     let runs = summary.counts.runs();
     let tested = &summary.tally.tested;
@@ -147,9 +146,13 @@ fn warn_past_capture(store: &str, summary: &Summary) {
         }
     }
     for doubt in doubts {
-        let line = format!("warning: {store} is VALID, but {doubt}\n");
-        let _ = io::stderr().write_all(for_display(line).as_bytes());
+        print_past_capture(format!("warning: {store} is VALID, but {doubt}\n"));
     }
+}
+
+/// Prints `text` at once. Cargo holds back the output of a test, but only what the printing macros write.
+pub(super) fn print_past_capture(text: String) {
+    let _ = io::stderr().write_all(for_display(text).as_bytes());
 }
 
 fn for_display(text: impl Into<Styled>) -> String {

@@ -69,6 +69,26 @@ async fn talk(network: &Network<MyNode>, to: Node, message: u64, request: u64) -
     Ok(response)
 }
 
+#[expect(dead_code, reason = "it is only compiled")]
+async fn talk_with_labels(network: &Network<MyNode>, to: Node, message: u64, request: u64) -> std::io::Result<u64> {
+    network.kind("heartbeat").send(to, move |peer| peer.inbox.send(message));
+    let response = network.kind("vote").call(to, move |peer| async move { peer.raft.vote(request).await }).await?;
+    Ok(response)
+}
+
+#[expect(dead_code, reason = "it is only compiled")]
+async fn store_and_apply(setup: &Setup, index: u64, term: u64, entry: u64, state: Vec<u64>) -> usize {
+    let applied = setup.applied_log();
+    // After each entry:
+    applied.record(index, (term, &entry, &state));
+
+    let log = setup.buffered_disk::<Vec<u64>>("log");
+    log.write(move |entries| entries.push(entry));
+    let length = log.read(|entries| entries.len());
+    log.sync().await; // The entry now survives a crash.
+    length
+}
+
 #[expect(dead_code, unnameable_test_items, reason = "`MyNode` stores nothing, so these are only compiled")]
 fn test_my_node() {
     // This binary has the line already.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use rashomon_checker::consistency::Guarantee;
-use rashomon_nemesis::Node;
+use rashomon_nemesis::{Node, Schedule};
 
 use super::clients::Completion;
 use super::faults::directives::DirectiveRequest;
@@ -12,6 +12,8 @@ use super::recovery::{PhaseEvent, RunPhase};
 use crate::events::node_names::NodeNames;
 use crate::plan::Plan;
 use crate::planning::capabilities::Capabilities;
+use crate::system::cluster_state::Signal;
+use crate::system::properties::Hosting;
 use crate::system::{Cluster, System};
 
 /// What the user's commands need to know about a run.
@@ -42,6 +44,7 @@ impl Run {
         run.clients.missing_operations = capabilities.missing_operations(plan);
         run.faults.records_leader_substitutes = true;
         run.faults.is_live = true;
+        run.faults.is_library = system.properties().hosting == Hosting::Embedded;
         if cluster.stop_interrupter().is_some() {
             run.faults.allow_faults_on_stopped_nodes();
         }
@@ -67,6 +70,16 @@ impl Run {
     /// Returns the next crash point, admin action or custom fault to start.
     pub(crate) fn next_request(&mut self) -> Option<DirectiveRequest> {
         self.out.requests.pop_front()
+    }
+
+    pub(crate) fn on_signal(&mut self, now: u64, signal: Signal) {
+        self.out.now = now;
+        self.faults.on_signal(signal, &mut self.out);
+    }
+
+    /// Returns the schedule with ordinary steps in place of those that depended on signals, if it has any.
+    pub(crate) fn pinned_schedule(&self) -> Option<Schedule> {
+        self.faults.pinned_schedule()
     }
 
     /// Returns the reason why the test cannot continue, if there is one.

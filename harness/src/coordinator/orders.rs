@@ -118,6 +118,11 @@ impl RequestTracker {
         !self.orders.iter().any(|order| fault.is_none() || order.fault == fault)
     }
 
+    /// Returns the tasks of the requests that have not ended.
+    pub(super) fn pending_tasks(&self) -> impl Iterator<Item = Task> {
+        self.orders.iter().map(|order| order.task)
+    }
+
     /// Abandons all pending requests.
     pub(super) fn abandon_all(&mut self) -> Vec<FinishedRequest> {
         self.orders.drain(..).map(|order| order.into_finished(false)).collect()

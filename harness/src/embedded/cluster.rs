@@ -14,14 +14,17 @@ use rashomon_nemesis::internal::language::fault::node_fault::KeptFaults;
 use rashomon_nemesis::internal::os::runtime_sockets::RuntimeSockets;
 use rashomon_nemesis::internal::os::virtual_std::Clocks;
 use rashomon_nemesis::{Action, Node, NodeFault, Part, Shutdown};
+use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::task::JoinSet;
 
 use super::admin::Operator;
+use super::applied_log::AppliedEntries;
 use super::bypass::BypassDetector;
 use super::context::{Machine, NodeContext};
 use super::log::{LogSettings, Logging, NodeLog};
 use super::nodes::{Api, Nodes, Process};
 use super::runtime::NodeRuntime;
+use super::signals::Signals;
 use super::threads::{self, Resources};
 use super::virtual_time::Simulation;
 use super::{Embedded, Setup, StartError, lock};
@@ -29,7 +32,7 @@ use crate::client::{ClusterHandle, Endpoint};
 use crate::directory::run_dir::RunDir;
 use crate::plan::Plan;
 use crate::streams::{Stream, stream};
-use crate::system::cluster_state::Membership;
+use crate::system::cluster_state::{Membership, Signal};
 use crate::system::membership::{Member, Reply, Task};
 use crate::system::{Applied, BoxFuture, Client, Cluster, Ended, Leader, SystemError, Unsettled};
 
@@ -61,6 +64,7 @@ pub(super) struct EmbeddedCluster<E> {
     /// The tasks that kill them.
     retirements: JoinSet<Resources>,
     log_settings: Arc<LogSettings>,
+    applied: Arc<AppliedEntries>,
     /// Generates the nodes' seeds.
     rng: ChaCha8Rng,
     /// The lives of nodes that may still have a crash to report.
@@ -79,11 +83,16 @@ impl<E: Embedded> EmbeddedCluster<E> {
         logging: Logging,
     ) -> Result<Box<dyn Cluster>, SystemError> {
         let all: BTreeSet<Node> = Node::first(plan.nodes).collect();
-        let nodes = Arc::new(Nodes { processes: Mutex::default(), links: Mutex::default() });
+        let signals = Arc::new(Signals::new(plan));
+        let nodes = Arc::new(Nodes {
+            processes: Mutex::default(),
+            links: Mutex::default(),
+            signals: signals.clone(),
+        });
         // Clients call nodes directly.
         let endpoints = all.iter().map(|&node| Endpoint { node, address: NO_ADDRESS }).collect();
         let log_settings =
-            Arc::new(LogSettings::new(directory.clone(), logging, simulation.clone()));
+            Arc::new(LogSettings::new(directory.clone(), logging, simulation.clone(), signals));
         let handle = ClusterHandle::new(Arc::new(Api::new(nodes.clone())), endpoints, plan);
         let mut cluster = EmbeddedCluster::<E> {
             operator: Operator::new(handle.clone(), nodes.clone()),
@@ -98,6 +107,7 @@ impl<E: Embedded> EmbeddedCluster<E> {
             retired: BTreeSet::new(),
             retirements: JoinSet::new(),
             log_settings,
+            applied: Arc::default(),
             rng: stream(plan.seed, Stream::World),
             lives: Mutex::default(),
             bypass: Mutex::default(),
@@ -136,7 +146,8 @@ impl<E: Embedded> EmbeddedCluster<E> {
     async fn add_machines(&mut self, new: &BTreeSet<Node>) -> Result<(), SystemError> {
         for &node in new {
             let log = NodeLog::new(node, &self.log_settings);
-            self.machines.insert(node, Arc::new(Machine::new(node, self.initial_size, log)));
+            let machine = Machine::new(node, self.initial_size, log, self.applied.clone());
+            self.machines.insert(node, Arc::new(machine));
             if self.simulation.is_none() {
                 self.links.add(node).await?;
             }
@@ -411,10 +422,14 @@ impl<E: Embedded> Cluster for EmbeddedCluster<E> {
         findings
     }
 
+    fn take_signals(&self) -> Option<UnboundedReceiver<Signal>> {
+        self.nodes.signals.take_receiver()
+    }
+
     fn final_finding(&self, _stalled: Duration) -> Option<Finding> {
         let panic = self.machines.values().find_map(|machine| machine.thread_panic.get());
         let panic = panic.map(|panic| Finding::new(FindingKind::Undecided, panic));
-        panic.or_else(|| lock(&self.bypass).finding())
+        panic.or_else(|| lock(&self.bypass).finding()).or_else(|| self.nodes.signals.unsent_kind())
     }
 
     fn settled<'a>(&'a self, nodes: &'a BTreeSet<Node>) -> BoxFuture<'a, Result<(), Unsettled>> {

@@ -5,11 +5,11 @@
 use std::any::Any;
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::net::SocketAddr;
 use std::panic::{self, AssertUnwindSafe, PanicHookInfo};
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Once, OnceLock, Weak};
 use std::time::Duration;
 
@@ -21,6 +21,7 @@ use tokio::sync::Notify;
 use tracing::Dispatch;
 use tracing::dispatcher::{self, DefaultGuard};
 
+use super::applied_log::AppliedEntries;
 use super::log::NodeLog;
 use super::turn::TICK;
 use super::{lock, threads};
@@ -36,6 +37,10 @@ pub(super) struct Machine {
     /// The addresses of the node's proxies.
     pub(super) peers: Mutex<BTreeMap<Node, SocketAddr>>,
     pub(super) log: Arc<NodeLog>,
+    /// The entries that all nodes of the cluster have applied.
+    pub(super) applied: Arc<AppliedEntries>,
+    /// Whether the node has panicked in any of its lives.
+    has_panicked: AtomicBool,
     /// Describes the first panic on a thread that may have worked for the node.
     pub(super) thread_panic: OnceLock<String>,
     /// Passes events to `log`.
@@ -43,17 +48,32 @@ pub(super) struct Machine {
 }
 
 impl Machine {
-    pub(super) fn new(node: Node, initial_size: u16, log: NodeLog) -> Self {
+    pub(super) fn new(
+        node: Node,
+        initial_size: u16,
+        log: NodeLog,
+        applied: Arc<AppliedEntries>,
+    ) -> Self {
         let log = Arc::new(log);
         Machine {
             node,
             disks: Mutex::default(),
             initial_size,
             peers: Mutex::default(),
+            applied,
+            has_panicked: AtomicBool::new(false),
             thread_panic: OnceLock::new(),
             dispatch: Dispatch::new(log.clone()),
             log,
         }
+    }
+
+    /// Returns the value called `name` on the node's disk, which starts as the default.
+    #[track_caller]
+    pub(super) fn disk<T: Default + Send + Sync + 'static>(&self, name: &str) -> Arc<T> {
+        let new = || Arc::new(T::default()) as _;
+        let value = lock(&self.disks).entry(name.to_owned()).or_insert_with(new).clone();
+        value.downcast().expect("each name on a node's disk has one type")
     }
 }
 
@@ -89,10 +109,13 @@ pub(super) struct NodeContext {
     pub(super) nodes: Weak<dyn Any + Send + Sync>,
     /// The tick that the node's clock has reached, if time is virtual.
     ticks: OnceLock<AtomicU32>,
-    /// The first panic, or a failed restart.
+    /// The first panic, failed restart or wrong entry.
     crash: OnceLock<Finding>,
-    /// The places at which the node has panicked.
-    panics: Mutex<BTreeSet<String>>,
+    has_panicked: AtomicBool,
+    /// The position of the entry that the node has applied last.
+    pub(super) applied: Mutex<Option<u64>>,
+    /// The number of buffered disks that the node has opened.
+    opened_disks: AtomicU64,
     is_killed: AtomicBool,
     /// Notified when the node is killed.
     pub(super) killed: Notify,
@@ -130,7 +153,9 @@ impl NodeContext {
             nodes,
             ticks: OnceLock::new(),
             crash,
-            panics: Mutex::default(),
+            has_panicked: AtomicBool::new(false),
+            applied: Mutex::default(),
+            opened_disks: AtomicU64::new(0),
             is_killed: AtomicBool::new(false),
             killed: Notify::new(),
         });
@@ -160,6 +185,11 @@ impl NodeContext {
         OWNER.set(Some(self.enter()));
     }
 
+    /// Returns the seed of a buffered disk, which differs from those of the node's other generators.
+    pub(super) fn next_disk_seed(&self) -> u64 {
+        (!self.seed).wrapping_add(self.opened_disks.fetch_add(1, Ordering::Relaxed))
+    }
+
     /// Returns the tick that the node's clock has reached, if time is virtual.
     pub(super) fn ticks(&self) -> Option<u32> {
         self.ticks.get().map(|ticks| ticks.load(Ordering::Relaxed))
@@ -186,7 +216,14 @@ impl NodeContext {
     pub(super) fn catch_panic<T>(self: &Arc<Self>, function: impl FnOnce() -> T) -> Option<T> {
         let _entered = self.enter();
         let result = panic::catch_unwind(AssertUnwindSafe(function));
-        result.inspect_err(|_| self.set_crash("panicked")).ok()
+        result.inspect_err(|_| self.note_caught_panic("panicked")).ok()
+    }
+
+    /// Records a panic that the hook has not seen, because the user has replaced it.
+    pub(super) fn note_caught_panic(&self, description: &str) {
+        if !self.machine.has_panicked.load(Ordering::Relaxed) {
+            self.set_crash(description);
+        }
     }
 
     /// Records that the node has crashed. `description` continues a sentence about the node.
@@ -204,13 +241,21 @@ impl NodeContext {
         self.crash.get()
     }
 
-    /// Logs the first panic at each place, and records the node's crash. A node that is being killed may panic.
+    /// Returns whether a panic with this `message` only follows from an earlier one. A process would have
+    /// ended at that, and would not find a lock on its disk poisoned when it starts again.
+    fn is_consequence(&self, message: &str) -> bool {
+        self.has_panicked.load(Ordering::Relaxed)
+            || self.machine.has_panicked.load(Ordering::Relaxed) && message.contains("PoisonError")
+    }
+
+    /// Logs the first panic of this life, and records the node's crash. A node that is being killed may panic.
     fn record_panic(&self, info: &PanicHookInfo<'_>) {
-        let location = location_of(info);
-        if self.is_killed() || !lock(&self.panics).insert(location.clone()) {
+        let (location, message) = (location_of(info), message_of(info));
+        if self.is_killed() || self.is_consequence(message) {
             return;
         }
-        let message = message_of(info);
+        self.has_panicked.store(true, Ordering::Relaxed);
+        self.machine.has_panicked.store(true, Ordering::Relaxed);
         let log = &self.machine.log;
         let backtrace = log.has_details().then(Backtrace::capture);
         let backtrace = backtrace.filter(|trace| trace.status() == BacktraceStatus::Captured);

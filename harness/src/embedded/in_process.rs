@@ -1,13 +1,16 @@
 //! The [`System`] of an embedded store, whose nodes run in real or virtual time.
 
 use std::collections::BTreeSet;
-use std::fmt;
 use std::marker::PhantomData;
 use std::ops::RangeInclusive;
+use std::path::Path;
 use std::sync::Arc;
+use std::{fmt, fs};
 
+use rashomon_checker::VerdictKind;
 use rashomon_checker::verdict::Guarantees;
-use rashomon_nemesis::{FaultKind, FaultKinds};
+use rashomon_nemesis::internal::language::schedule::step::Step;
+use rashomon_nemesis::{FaultKind, FaultKinds, Schedule};
 
 use super::cluster::EmbeddedCluster;
 use super::log::Logging;
@@ -18,14 +21,18 @@ use crate::judge::Judged;
 use crate::notes::note::Note;
 use crate::plan::Plan;
 use crate::plan::profile::Profile;
+use crate::results::Results;
 use crate::run::live::{RunError, SharedRecorder};
 use crate::run::runner::{Finished, Runner, RunnerError};
 use crate::run::virtual_time::{Pace, VirtualRun, VirtualTime};
 use crate::system::properties::{ClaimSource, DEFAULT_ELECTION_TIME, Hosting, Properties};
 use crate::system::{BoxFuture, Cluster, System, SystemError, Unsuitable};
 
-/// Returns the command that repeats the run of a plan.
-type Command = Arc<dyn Fn(&Plan) -> String + Send + Sync>;
+/// The file in a run's directory that has its pinned schedule.
+const SCHEDULE_FILE: &str = "schedule.txt";
+
+/// Returns the command that repeats the run of a plan, perhaps with the schedule in a file.
+type Command = Arc<dyn Fn(&Plan, Option<&Path>) -> String + Send + Sync>;
 
 /// What a test knows about its store, apart from the type of its nodes.
 #[derive(Clone, Default)]
@@ -62,6 +69,23 @@ pub fn system_of_test<E>(settings: TestSettings) -> InProcess<E> {
     InProcess { settings, simulation: None, has_full_logs: true, nodes: PhantomData }
 }
 
+impl<E> InProcess<E> {
+    /// Makes the command of a failed run of `plan` use the schedule of its `results`, if log lines have
+    /// determined that. The seed alone would give another run once the user adds a line.
+    fn refer_to_pinned_schedule(&self, plan: &Plan, results: &mut Results, directory: &RunDir) {
+        let steps = plan.faults.explicit_schedule().map_or(&[][..], Schedule::steps);
+        let path = directory.path().join(SCHEDULE_FILE);
+        if results.verdict == VerdictKind::Violation
+            && steps.iter().any(Step::awaits_log_line)
+            && let Some(command) = &self.settings.command
+            && let Some(pinned) = results.plan.faults.explicit_schedule()
+            && fs::write(&path, pinned.to_string()).is_ok()
+        {
+            results.reproduce = command(plan, Some(&path));
+        }
+    }
+}
+
 impl<E: Embedded> VirtualTime for InProcess<E> {
     fn run(
         &self,
@@ -82,7 +106,9 @@ impl<E: Embedded> VirtualTime for InProcess<E> {
             };
             let runner = Runner::new(&system, &plan).recovery_timeout(run.recovery_timeout);
             let runner = runner.sharing_recorder(shared).until_violation(run.pace == Pace::Real);
-            runner.run(&directory).await
+            let mut finished = runner.run(&directory).await?;
+            system.refer_to_pinned_schedule(&plan, &mut finished.judged.results, &directory);
+            Ok(finished)
         });
         // A thread that is blocked cannot write the end of its history.
         recorder.get().inspect(|recorder| recorder.flush());
@@ -150,7 +176,7 @@ impl<E: Embedded> System for InProcess<E> {
     }
 
     fn repeat_command(&self, plan: &Plan) -> Option<String> {
-        self.settings.command.as_ref().map(|command| command(plan))
+        self.settings.command.as_ref().map(|command| command(plan, None))
     }
 
     fn annotate(&self, judged: &mut Judged) {

@@ -13,10 +13,12 @@ use std::time::{Duration, Instant};
 use rashomon_nemesis::Node;
 use tracing::field::Field;
 use tracing::level_filters::LevelFilter;
+use tracing::subscriber::Interest;
 use tracing::{Event, Level, Metadata, Subscriber, span};
 use tracing_subscriber::filter::Targets;
 
 use super::lock;
+use super::signals::Signals;
 use super::virtual_time::Simulation;
 use crate::directory::run_dir::RunDir;
 use crate::run_files::logs::TimedLog;
@@ -25,6 +27,9 @@ use crate::run_files::logs::TimedLog;
 const VARIABLE: &str = "RUST_LOG";
 /// The size at which a log is full, in bytes. A report reads no more than this.
 const BYTES_MAX: usize = 8 << 20;
+
+/// The most detailed level at which a line can trigger a fault, whatever [`VARIABLE`] selects.
+const TRIGGER_LEVEL: Level = Level::INFO;
 
 /// What the nodes of a run log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,6 +54,7 @@ pub(super) struct LogSettings {
     simulation: Option<Arc<Simulation>>,
     /// The real time at which the workload began.
     origin: OnceLock<Instant>,
+    signals: Arc<Signals>,
 }
 
 impl LogSettings {
@@ -56,6 +62,7 @@ impl LogSettings {
         directory: RunDir,
         logging: Logging,
         simulation: Option<Arc<Simulation>>,
+        signals: Arc<Signals>,
     ) -> Self {
         let default = || Targets::new().with_default(Level::INFO);
         // `Targets` would read an empty entry as the level `error`.
@@ -67,7 +74,15 @@ impl LogSettings {
             Some(Err(error)) => (default(), Some(error.to_string())),
             None => (default(), None),
         };
-        LogSettings { directory, logging, targets, error, simulation, origin: OnceLock::new() }
+        LogSettings {
+            directory,
+            logging,
+            targets,
+            error,
+            simulation,
+            origin: OnceLock::new(),
+            signals,
+        }
     }
 
     pub(super) fn begin_workload(&self, origin: Instant) {
@@ -122,6 +137,11 @@ impl NodeLog {
         level <= self.max_level && self.settings.targets.would_enable(target, &level)
     }
 
+    /// Returns the time as the next line would show it.
+    pub(super) fn time_label(&self) -> String {
+        label_of(self.settings.time())
+    }
+
     /// Returns whether the log takes more than warnings.
     pub(super) fn has_details(&self) -> bool {
         self.settings.logging != Logging::Warnings
@@ -153,8 +173,7 @@ impl NodeLog {
         let text = message.to_string().trim_end().replace('\n', "\n    ");
         let mut lines = lock(&self.lines);
         let time = self.settings.time();
-        let label = time.map_or("start".into(), |time| format!("{:.3}s", time.as_secs_f64()));
-        let line = format!("{label} {} {level} {text}", self.node);
+        let line = format!("{} {} {level} {text}", label_of(time), self.node);
         if is_kept {
             lines.push(time.unwrap_or_default(), &line);
         }
@@ -173,13 +192,32 @@ impl NodeLog {
     }
 }
 
+/// Formats the `time` of a line, which has none before the workload.
+fn label_of(time: Option<Duration>) -> String {
+    time.map_or("start".into(), |time| format!("{:.3}s", time.as_secs_f64()))
+}
+
 impl Subscriber for NodeLog {
+    fn register_callsite(&self, metadata: &'static Metadata<'static>) -> Interest {
+        // This makes `enabled` see each event that can be a trigger, once and without formatting it.
+        let is_wanted = *metadata.level() <= TRIGGER_LEVEL
+            || self.is_enabled(metadata.target(), *metadata.level());
+        if is_wanted && !metadata.is_span() { Interest::sometimes() } else { Interest::never() }
+    }
+
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
+        let signals = &self.settings.signals;
+        if metadata.is_event() && *metadata.level() <= TRIGGER_LEVEL && signals.watches_lines() {
+            // The bridge from the crate `log` asks twice, and gives the place only the second time.
+            let Some((file, line)) = metadata.file().zip(metadata.line()) else { return true };
+            signals.on_log_line(self.node, file, line);
+        }
         !metadata.is_span() && self.is_enabled(metadata.target(), *metadata.level())
     }
 
     fn max_level_hint(&self) -> Option<LevelFilter> {
-        Some(self.max_level)
+        let triggers = self.settings.signals.watches_lines().then_some(TRIGGER_LEVEL);
+        Some(self.max_level.max(triggers.into()))
     }
 
     fn event(&self, event: &Event<'_>) {

@@ -9,9 +9,11 @@
 //! |---|---|
 //! | `partition`, `link` | in the [`Network`], and in the proxies, where a link is the set of connections that one node opens to another |
 //! | `pause` | the node's runtime is blocked; threads that the store has started keep running |
-//! | `kill` | the runtime is dropped, which cancels all tasks at their await points; destructors do run |
+//! | `kill` | the runtime is dropped, which cancels all tasks at their await points; destructors do run; a [`BufferedDisk`] loses unsynced writes |
 
 mod admin;
+mod applied_log;
+mod buffered_disk;
 mod bypass;
 mod cluster;
 mod context;
@@ -22,6 +24,7 @@ mod network;
 mod nodes;
 mod runtime;
 mod session;
+mod signals;
 mod threads;
 mod turn;
 mod virtual_time;
@@ -38,6 +41,8 @@ use crate::operation::Operation;
 use context::NodeContext;
 
 pub use crate::retry::Attempt;
+pub use applied_log::AppliedLog;
+pub use buffered_disk::BufferedDisk;
 pub use in_process::InProcess;
 pub use network::Network;
 pub use session::Session;
@@ -70,6 +75,9 @@ pub trait Embedded: Send + Sync + Sized + 'static {
     /// Whether an update takes effect at most once, however often its [`Session`] sends it. Clients then
     /// resend an update after [`Attempt::Unsure`].
     const RETRIES_SAFE: bool = false;
+    /// Whether the messages of [`Network::send`] may overtake each other. A delayed kind of message then
+    /// holds up no other, which finds more bugs.
+    const ALLOWS_REORDERING: bool = false;
 
     /// Starts a node, for the first time or after a crash. Must not wait for other nodes.
     fn start(setup: Setup) -> impl Future<Output = Result<Self, StartError>> + Send;
@@ -165,10 +173,27 @@ impl Setup {
     /// If that value has another type.
     #[track_caller]
     pub fn disk<T: Default + Send + Sync + 'static>(&self, name: &str) -> Arc<T> {
+        context().machine.disk(name)
+    }
+
+    /// Like [`disk`](Self::disk), but a crash can lose the changes since the last
+    /// [`sync`](BufferedDisk::sync). A clone of `T` must share no state with the original.
+    ///
+    /// # Panics
+    /// If that value has another type.
+    #[track_caller]
+    pub fn buffered_disk<T: Clone + Default + Send + 'static>(
+        &self,
+        name: &str,
+    ) -> BufferedDisk<T> {
         let context = context();
-        let new = || Arc::new(T::default()) as _;
-        let value = lock(&context.machine.disks).entry(name.to_owned()).or_insert_with(new).clone();
-        value.downcast().expect("each name on a node's disk has one type")
+        BufferedDisk::open(context.machine.disk(name), name, &context)
+    }
+
+    /// Returns the means for the node to report each log entry that it applies.
+    #[track_caller]
+    pub fn applied_log(&self) -> AppliedLog {
+        AppliedLog::new(context())
     }
 }
 

@@ -7,13 +7,14 @@ use std::{fmt, io};
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use rashomon_nemesis::Node;
 use rashomon_nemesis::internal::inject::link::messages::MessageLink;
+use rashomon_nemesis::{MessageKind, Node};
 use tokio::sync::oneshot;
 use tracing::Level;
 
 use super::context::{Machine, NodeContext};
 use super::nodes::{Nodes, Target};
+use super::signals::Origin;
 use super::{Embedded, lock};
 
 /// The longest time after which a caller notices that a message was lost, in milliseconds.
@@ -38,23 +39,36 @@ pub struct Network<E> {
     sender: Arc<NodeContext>,
     /// Chooses the delays of failed calls.
     rng: Arc<Mutex<ChaCha8Rng>>,
+    /// The kind of this handle's messages.
+    label: Option<&'static str>,
 }
 
 impl<E: Embedded> Network<E> {
     pub(super) fn new(nodes: &Arc<Nodes<E>>, sender: Arc<NodeContext>) -> Self {
         let rng = Arc::new(Mutex::new(ChaCha8Rng::seed_from_u64(sender.seed)));
-        Network { nodes: Arc::downgrade(nodes), sender, rng }
+        Network { nodes: Arc::downgrade(nodes), sender, rng, label: None }
+    }
+
+    /// Returns the same network, for messages of the kind `label`, such as `vote`. The responses to its
+    /// calls are of the kind `vote-response`. Faults drop or delay one kind at a time.
+    ///
+    /// Without a label, a message's kind is the line of code that sends it.
+    #[must_use]
+    pub fn kind(&self, label: &'static str) -> Self {
+        Network { label: Some(label), ..self.clone() }
     }
 
     /// Sends a message: runs `receive` on the node `to`, and ignores its result. Never waits.
-    /// The messages that one node sends to another run in that order.
+    /// The messages that one node sends to another run in that order, unless the store
+    /// [allows reordering](Embedded::ALLOWS_REORDERING).
     ///
     /// `receive` must be `Clone` so that it cannot carry a one-shot channel, through which a response
     /// would bypass the link back. Use [`call`](Self::call) for that.
     #[track_caller]
     pub fn send<R>(&self, to: Node, receive: impl FnOnce(&E) -> R + Clone + Send + 'static) {
-        let envelope = Envelope::new("message", &self.sender, to, Location::caller());
-        self.transmit(envelope, MessageLink::send, |target| {
+        let send =
+            if E::ALLOWS_REORDERING { MessageLink::send_unordered } else { MessageLink::send };
+        self.transmit("message", to, Location::caller(), send, |target| {
             target.deliver(|peer| drop(receive(peer)));
         });
     }
@@ -90,15 +104,16 @@ impl<E: Embedded> Network<E> {
         let (respond, response) = oneshot::channel();
         let nodes = self.nodes.clone();
         let caller = self.sender.clone();
-        let envelope = Envelope::new("request", &self.sender, to, place);
-        self.transmit(envelope, MessageLink::send_unordered, move |target| {
+        let origin = self.origin(place);
+        self.transmit("request", to, place, MessageLink::send_unordered, move |target| {
             let callee = target.context.clone();
             let mut task = target.spawn(async move |peer| handle(peer).await);
             tokio::spawn(async move {
                 let Some((result, nodes)) = task.join().await.zip(nodes.upgrade()) else { return };
-                let envelope = Envelope::new("response", &callee, caller.node, place);
+                let kind = nodes.signals.on_message(origin, true);
+                let envelope = Envelope::new("response", kind, &callee, caller.node, place);
                 let Some(link) = nodes.link(to, caller.node) else { return };
-                lock(&link).send_unordered(move || {
+                lock(&link).send_unordered(kind, move || {
                     if !caller.is_killed() {
                         envelope.open(&caller);
                     }
@@ -114,16 +129,24 @@ impl<E: Embedded> Network<E> {
         Err(io::Error::new(io::ErrorKind::TimedOut, format!("no response from {to}")))
     }
 
+    fn origin(&self, place: &'static Location<'static>) -> Origin {
+        self.label.map_or(Origin::Place(place), Origin::Label)
+    }
+
     /// Calls `deliver` on the harness's runtime when a message reaches its receiver. It is dropped if
-    /// the message is lost.
+    /// the message is lost. The log calls the message a `noun`.
     fn transmit(
         &self,
-        envelope: Envelope,
-        send: fn(&mut MessageLink, Delivery),
+        noun: &'static str,
+        to: Node,
+        place: &'static Location<'static>,
+        send: fn(&mut MessageLink, MessageKind, Delivery),
         deliver: impl FnOnce(Target<E>) + Send + 'static,
     ) {
         let Some(nodes) = self.nodes.upgrade().filter(|_| !self.sender.is_killed()) else { return };
-        let Some(link) = nodes.link(self.sender.node, envelope.to) else { return };
+        let kind = nodes.signals.on_message(self.origin(place), false);
+        let envelope = Envelope::new(noun, kind, &self.sender, to, place);
+        let Some(link) = nodes.link(self.sender.node, to) else { return };
         let receivers = self.nodes.clone();
         let arrive = move || {
             if let Some(target) = receivers.upgrade().and_then(|nodes| nodes.target(envelope.to)) {
@@ -131,13 +154,14 @@ impl<E: Embedded> Network<E> {
                 deliver(target);
             }
         };
-        send(&mut lock(&link), Box::new(arrive));
+        send(&mut lock(&link), kind, Box::new(arrive));
     }
 }
 
 /// Travels with a message, and logs its arrival. One that is dropped unopened logs the loss.
 struct Envelope {
-    kind: &'static str,
+    noun: &'static str,
+    kind: MessageKind,
     sender: Arc<Machine>,
     to: Node,
     /// The call that sent the message, or the request that it answers.
@@ -147,12 +171,13 @@ struct Envelope {
 
 impl Envelope {
     fn new(
-        kind: &'static str,
+        noun: &'static str,
+        kind: MessageKind,
         sender: &NodeContext,
         to: Node,
         place: &'static Location<'static>,
     ) -> Self {
-        Envelope { kind, sender: sender.machine.clone(), to, place, is_open: false }
+        Envelope { noun, kind, sender: sender.machine.clone(), to, place, is_open: false }
     }
 
     fn open(mut self, receiver: &NodeContext) {
@@ -162,10 +187,12 @@ impl Envelope {
 
     fn log(&self, machine: &Machine, level: Level, outcome: &str) {
         if machine.log.is_enabled(LOG_TARGET, level) {
-            let Envelope { kind, sender, to, place, .. } = self;
+            let Envelope { noun, kind, sender, to, place, .. } = self;
             let from = sender.node;
-            let text =
-                format_args!("{LOG_TARGET}: {outcome} {kind} {from} -> {to}, sent at {place}");
+            let label = if kind.is_place() { String::new() } else { format!(" {kind}") };
+            let text = format_args!(
+                "{LOG_TARGET}: {outcome} {noun}{label} {from} -> {to}, sent at {place}"
+            );
             machine.log.write(level, text);
         }
     }
@@ -181,7 +208,12 @@ impl Drop for Envelope {
 
 impl<E> Clone for Network<E> {
     fn clone(&self) -> Self {
-        Network { nodes: self.nodes.clone(), sender: self.sender.clone(), rng: self.rng.clone() }
+        Network {
+            nodes: self.nodes.clone(),
+            sender: self.sender.clone(),
+            rng: self.rng.clone(),
+            label: self.label,
+        }
     }
 }
 

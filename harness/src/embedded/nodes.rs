@@ -17,6 +17,7 @@ use super::admin::Call;
 use super::context::NodeContext;
 use super::runtime::{Message, NodeRuntime};
 use super::session::Session;
+use super::signals::Signals;
 use super::threads::Resources;
 use super::{Embedded, lock};
 use crate::client::connection::{Connection, SessionKind};
@@ -110,8 +111,7 @@ impl<T> NodeTask<T> {
             () = self.context.killed.notified() => return None,
         };
         if let Some(error) = joined.as_ref().err().filter(|error| error.is_panic()) {
-            // The user may have replaced the hook that records panics.
-            self.context.set_crash(&format!("panicked: {error}"));
+            self.context.note_caught_panic(&format!("panicked: {error}"));
         }
         joined.ok()
     }
@@ -121,6 +121,7 @@ pub(super) struct Nodes<E> {
     pub(super) processes: Mutex<BTreeMap<Node, Process<E>>>,
     /// The links for messages, by sender and receiver. Each node also has one to itself.
     pub(super) links: Mutex<BTreeMap<(Node, Node), SharedLink>>,
+    pub(super) signals: Arc<Signals>,
 }
 
 type SharedLink = Arc<Mutex<MessageLink>>;

@@ -5,7 +5,8 @@
 pub const FINAL_READERS: u64 = 1_000_000_000;
 
 /// Rewrites `sentence` so that clients that perform final reads are named by their node instead of
-/// their process ID. `nodes` has the names of n1, n2 and so on.
+/// their process ID. `nodes` has the names of n1, n2 and so on. A node may redirect its reader, so the
+/// read itself can be at another one.
 pub(crate) fn name_final_readers(sentence: &str, nodes: &[String]) -> String {
     let mut parts = sentence.split("process ");
     let mut named = parts.next().unwrap_or_default().to_owned();
@@ -23,7 +24,7 @@ pub(crate) fn name_final_readers(sentence: &str, nodes: &[String]) -> String {
             Some(reader) => {
                 let node = usize::try_from(reader).ok().and_then(|index| nodes.get(index));
                 let node = node.cloned().unwrap_or_else(|| format!("n{}", reader + 1));
-                named += &format!("the final reader at {node}{rest}");
+                named += &format!("the final reader of {node}{rest}");
             }
             None => named += &format!("process {part}"),
         }

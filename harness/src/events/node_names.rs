@@ -213,7 +213,7 @@ mod tests {
         let names = NodeNames::new(["n2", "n1", "n0"].map(str::to_owned).into());
         assert_eq!(names.rename_in_text("cut n1, n3 | n2; n10 in3"), "cut n2, n0 | n1; n10 in3");
         let sentence = format!("process 3 and process {} read n3", FINAL_READERS + 2);
-        let named = "process 3 and the final reader at n0 read n3";
+        let named = "process 3 and the final reader of n0 read n3";
         assert_eq!(names.name_final_readers(&sentence), named);
         let synthetic =
             format!("process {} wrote 67 (event 1), and process 2 read 3 (line 9)", u64::MAX);

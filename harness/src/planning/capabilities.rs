@@ -171,6 +171,10 @@ impl Capabilities {
             (Fault::Link(..), _) if self.nodes == 1 && !profile.changes_members => {
                 "has no network links with one node"
             }
+            (_, hosting) if fault.message_kind().is_some() && hosting != Hosting::Embedded => {
+                remedy = Some("use `lose` or `slow`, which act on all messages");
+                "has no kinds of message, which only the `Network` of a Rust test has"
+            }
             (_, Hosting::Processes) => return None,
             (
                 Fault::Node(
@@ -251,6 +255,13 @@ impl Capabilities {
                      nodes of {name} do not; use a database, or a store file that starts its nodes"
                 ),
             }));
+        }
+        if self.hosting != Hosting::Embedded && schedule.steps().iter().any(Step::awaits_log_line) {
+            return Err(Unsuitable(
+                "--schedule: `rare-log-line` is only for Rust tests of a library; use a crash point \
+                 such as `when leader logs \"TEXT\"`"
+                    .into(),
+            ));
         }
         let simulates_power_loss = self.can_trace()
             && !self.machine.has_volumes

@@ -349,6 +349,8 @@ impl LiveDriver {
         let now = || nanoseconds(began.elapsed());
         let tick = nanoseconds(WATCH_INTERVAL);
         let (survivors, mut survivor_reports) = mpsc::unbounded_channel();
+        let signals = self.cluster.read().await.take_signals();
+        let mut signals = signals.unwrap_or_else(|| mpsc::unbounded_channel().1);
         let mut allowance = None;
         run.step(0, Input::Begin);
         loop {
@@ -433,6 +435,10 @@ impl LiveDriver {
                 }
                 Some(report) = survivor_reports.recv() => {
                     run.on_survivors(now(), report);
+                    continue;
+                }
+                Some(signal) = signals.recv() => {
+                    run.on_signal(now(), signal);
                     continue;
                 }
                 lost = recorder.lost() => return Err(lost.into()),

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use rashomon_checker::internal::verdict::finding::{Finding, FindingKind, Findings};
 use rashomon_checker::internal::verdict::run_markers;
+use rashomon_nemesis::Schedule;
 use rashomon_nemesis::internal::os::shortage::{
     Shortage, WANTED_OPEN_FILES, raise_open_file_limit,
 };
@@ -200,6 +201,8 @@ pub(crate) struct RecordedRun {
     pub(crate) notes: Vec<Note>,
     /// The model of the operations that the commands recorded, if the plan names none.
     pub(crate) detected_model: Option<String>,
+    /// The schedule without the steps that depended on the nodes' messages and logs, if it had any.
+    pub(crate) pinned_schedule: Option<Schedule>,
     pub(crate) late_writes: Option<LateWriteOutcome>,
     pub(crate) probe: Option<ProbeLog>,
 }
@@ -392,6 +395,7 @@ pub(crate) async fn run_and_record(
         deletion_of_keys,
         notes,
         detected_model,
+        pinned_schedule: run.pinned_schedule().filter(|_| !is_real),
         late_writes,
         probe: run.take_probe_log(),
     }))

@@ -14,6 +14,7 @@ use rashomon_checker::internal::verdict::finding::{Finding, FindingKind, Finding
 use rashomon_checker::internal::verdict::guarantees::has_provisional_violation;
 use rashomon_checker::verdict::Limit;
 use rashomon_checker::{Options, VerdictKind};
+use rashomon_nemesis::FaultPlan;
 use rashomon_nemesis::internal::os::shortage::Shortage;
 use tokio::sync::{oneshot, watch};
 
@@ -182,6 +183,7 @@ impl<'a> Runner<'a> {
             deletion_of_keys,
             notes,
             detected_model,
+            pinned_schedule,
             late_writes,
             probe,
         } = ending?.ok_or(RunnerError::Stopped)?;
@@ -197,6 +199,10 @@ impl<'a> Runner<'a> {
         let mut plan = plan.clone();
         if let Some(model) = &detected_model {
             plan.workload = plan.workload.with_model(model);
+            plan.write(directory).map_err(RunnerError::Save)?;
+        }
+        if let Some(schedule) = pinned_schedule {
+            plan.faults = FaultPlan::Given(schedule);
             plan.write(directory).map_err(RunnerError::Save)?;
         }
         let plan = &plan;

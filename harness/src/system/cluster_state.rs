@@ -1,8 +1,9 @@
 //! What a cluster reports about its members and its recovery.
 
-use super::Node;
 use std::collections::BTreeSet;
 use std::time::Duration;
+
+use rashomon_nemesis::{MessageKind, Node};
 
 /// The nodes that still serve in a cluster that has not recovered.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -37,4 +38,13 @@ pub enum Ending {
     ReadOnce(Duration),
     /// Makes no final reads.
     NoReads,
+}
+
+/// Something that the nodes have done, and that a schedule may react to at once.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Signal {
+    /// A message of this kind was sent for the first time.
+    NewMessageKind(MessageKind),
+    /// This node has logged a line that counts as rare.
+    RareLogLine(Node),
 }

@@ -29,6 +29,7 @@ use rashomon_nemesis::internal::language::fault::crash_point::{CrashPoint, Hit};
 use rashomon_nemesis::internal::language::fault::node_fault::KeptFaults;
 use rashomon_nemesis::internal::os::journal::JournalError;
 use rashomon_nemesis::{Action, Node};
+use tokio::sync::mpsc::UnboundedReceiver;
 
 use crate::directory::run_dir::RunDir;
 use crate::operation::{Answer, Operation};
@@ -44,6 +45,7 @@ use client_state::ClientProblem;
 use client_state::SessionId;
 use cluster_state::Ending;
 use cluster_state::Membership;
+use cluster_state::Signal;
 use cluster_state::Survivors;
 use command_environment::CommandEnvironment;
 use properties::Properties;
@@ -392,6 +394,12 @@ pub trait Cluster: Send + Sync {
     /// the cluster. It records each finding in the history with the time of the call.
     fn take_findings(&self) -> Vec<Finding> {
         Vec::new()
+    }
+
+    /// Returns the signals since the nodes' start, if the cluster has any. The run calls this once.
+    #[doc(hidden)]
+    fn take_signals(&self) -> Option<UnboundedReceiver<Signal>> {
+        None
     }
 
     /// Returns a problem that only the whole run shows, such as too few responses. The run calls this

@@ -60,12 +60,14 @@ impl Grudge {
     }
 
     /// Returns the links that isolate `node` from all other `nodes`, in both directions.
+    #[doc(hidden)]
     pub fn isolate(node: Node, nodes: &BTreeSet<Node>) -> Self {
         Grudge::between(&BTreeSet::from([node]), nodes, Direction::Both)
     }
 
     /// Returns the links between the first and second half of `order`, in both directions. For an
     /// odd number of nodes, the first half is the minority.
+    #[doc(hidden)]
     pub fn halves(order: &[Node]) -> Self {
         let (first, second) = order.split_at(order.len() / 2);
         Grudge::between(&node_set(first), &node_set(second), Direction::Both)
@@ -105,6 +107,7 @@ impl Grudge {
     }
 
     /// Adds the links of `other`.
+    #[doc(hidden)]
     pub fn extend(&mut self, other: &Grudge) {
         self.0.extend(&other.0);
     }
@@ -120,6 +123,7 @@ impl Grudge {
     }
 
     /// Returns the number of links.
+    #[doc(hidden)]
     pub fn len(&self) -> usize {
         self.0.len()
     }

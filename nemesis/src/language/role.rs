@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::language::fault::message_kind::MessageKind;
 use crate::language::nodes::{Node, NodeSet, Pick};
 
 /// A selector for the nodes that are in a certain state.
@@ -59,6 +60,10 @@ pub struct Roles {
     pub spared: BTreeSet<Node>,
     /// The nodes that are preferred in place of an unknown leader.
     pub stand_ins: BTreeSet<Node>,
+    /// The nodes that no longer count as members, but may still vote. Faults of links include them.
+    pub leaving: BTreeSet<Node>,
+    /// The kinds of message that the nodes have sent, in the order of their first use.
+    pub message_kinds: Vec<MessageKind>,
 }
 
 #[cfg(test)]

@@ -9,6 +9,7 @@
 //! then wait for crash-point within 2s
 //! then wait for admin within 10s
 //! then wait for membership within 5s
+//! then wait for rare-log-line from leader within 50ms
 //! ```
 
 use std::fmt;
@@ -50,6 +51,8 @@ pub enum Event {
     Membership,
     /// No majority has to serve: it has accepted a write, has missed its deadline, or was never obliged to.
     Majority,
+    /// One of these nodes of a Rust library has logged a line. The rarer a line, the likelier it counts.
+    RareLogLine(NodeSet),
 }
 
 impl Wait {
@@ -65,10 +68,10 @@ impl Wait {
         Wait { jitter: jitter.min(self.time), ..self }
     }
 
-    /// Returns the nodes whose answer ends the wait, if it waits for one.
+    /// Returns the nodes whose answer or log line ends the wait, if it waits for one.
     pub(crate) fn nodes(&self) -> Option<&NodeSet> {
         match &self.event {
-            Some(Event::Answer(nodes)) => Some(nodes),
+            Some(Event::Answer(nodes) | Event::RareLogLine(nodes)) => Some(nodes),
             _ => None,
         }
     }
@@ -111,10 +114,13 @@ impl Wait {
         } else if cursor.consume_if("answer") {
             expect(cursor, &["from"], "`from` and nodes, as in `from n1`")?;
             Event::Answer(NodeSet::parse(cursor)?)
+        } else if cursor.consume_if("rare-log-line") {
+            expect(cursor, &["from"], "`from` and nodes, as in `from everyone`")?;
+            Event::RareLogLine(NodeSet::parse(cursor)?)
         } else {
             let count = cursor.parse_number(
-                "`election`, `5 writes`, `answer from n1`, `majority`, `crash-point`, `admin` or `membership` \
-                 (to wait for a time, write `wait 2s`)",
+                "`election`, `5 writes`, `answer from n1`, `majority`, `crash-point`, `admin`, `membership` \
+                 or `rare-log-line from n1` (to wait for a time, write `wait 2s`)",
             )?;
             expect(cursor, &["writes", "write"], "`writes`")?;
             Event::Writes(count)
@@ -161,6 +167,7 @@ impl fmt::Display for Event {
             Event::Admin => f.write_str("admin"),
             Event::Membership => f.write_str("membership"),
             Event::Majority => f.write_str("majority"),
+            Event::RareLogLine(nodes) => write!(f, "rare-log-line from {nodes}"),
         }
     }
 }

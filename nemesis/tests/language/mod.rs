@@ -318,7 +318,7 @@ fn errors_give_the_position_and_the_expected_input() {
     let set = "a node set: `leader`, `random 2`, `minority`, `majority`, `everyone`, `rest`, \
                `nobody`, `follower`, `followers`, `victim`, `others`, `stalest` or nodes such as \
                `n1, n2`";
-    let faults = "cut, hold, slow, lose, limit, reset, half-open, heal, kill, stop, power-loss, restart, pause, slow-cpu, squeeze, clock-jump, clock-drift, clock-strobe, stall, full-disk, fsync-failure, resume, steady, clear, flip, truncate, save, rollback, add, remove, retire and transfer";
+    let faults = "cut, hold, slow, lose, limit, reset, half-open, drop, delay, heal, kill, stop, power-loss, restart, pause, slow-cpu, squeeze, clock-jump, clock-drift, clock-strobe, stall, full-disk, fsync-failure, resume, steady, clear, flip, truncate, save, rollback, add, remove, retire and transfer";
     for (text, expected) in [
         ("at 3s heal\nat 4s brew tea", format!("line 2: unknown fault \"brew\"; valid names are {faults}")),
         ("at 4s partition n1", format!("unknown fault \"partition\"; did you mean cut? Valid names are {faults}")),

@@ -47,6 +47,12 @@ pub(super) const TOPICS: &[Topic] = topics! {
     "half-open, half-open connection":
         "A network fault in which an established connection silently stops delivering data. The \
          sender gets no error, so it can detect the failure only by a timeout."
+    "drop":
+        "A network fault of a Rust library that loses all messages of one kind, such as votes, and \
+         delivers the others."
+    "delay":
+        "A network fault of a Rust library that makes all messages of one kind, such as votes, \
+         arrive late."
     "kill":
         "A fault that terminates a node's processes without warning (SIGKILL). Their memory is \
          lost, but data already written to files survives, even if it was not synced. The node is \

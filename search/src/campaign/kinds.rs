@@ -130,17 +130,22 @@ pub(super) fn describe(
         let best = run_to_minimise(&group);
         let is_minimised = short.is_some_and(|short| short.describes(&best));
         let KindRuns { mut kind, mut identity, runs } = group;
+        let mut shown_run = None;
         if let Some(short) = short
             && let Some(origin) = runs.iter().find(|run| short.describes(run))
         {
             identity.describe_run(&short.violation, short.is_minimal.then_some(&short.needs));
             kind.first = Example::of(origin.record);
+            shown_run = short.evidence.as_ref();
         }
+        // The entry must match the runs as they were, but the title and the lines go with the example.
+        let mut shown = identity.clone();
+        shown_run.into_iter().for_each(|evidence| shown.quote_only_from(evidence));
         let identified = Identified {
-            title: identity.title(None),
+            title: shown.title(None),
             runs_with_symptom: identity.symptoms()[0].1,
             severity: identity.severity(),
-            evidence: identity.lines().to_vec(),
+            evidence: shown.lines().to_vec(),
             faults: identity.preceding_faults(),
             known_issue: identity.known_issue(),
             minimised_run: short.cloned(),

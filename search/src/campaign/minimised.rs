@@ -47,6 +47,9 @@ pub struct MinimisedRun {
     /// The symptom in the short run, if it differs from that of the whole run.
     #[serde(skip)]
     pub other_symptom: Option<Signature>,
+    /// The evidence of the short run, if its nodes have logs of their own.
+    #[serde(skip)]
+    pub evidence: Option<Evidence>,
 }
 
 impl MinimisedRun {

@@ -34,6 +34,17 @@ pub(crate) trait Attempts {
     /// budget for `phase` is used up.
     fn attempt(&mut self, timeline: &Timeline, phase: Phase) -> Option<bool>;
 
+    /// Runs `timelines` in order until the violation occurs, and returns the index of that one. Returns
+    /// `None` if the time for the search is used up.
+    fn first_failing(&mut self, timelines: &[Timeline]) -> Option<Option<usize>> {
+        for (index, timeline) in timelines.iter().enumerate() {
+            if self.attempt(timeline, Phase::Search)? {
+                return Some(Some(index));
+            }
+        }
+        Some(None)
+    }
+
     /// Runs `timeline` up to `runs` times with a simpler setup, and keeps that setup if every run
     /// reproduces the violation. Returns whether it did, or `None` if the time is used up.
     fn simplify(&mut self, _: Simplification, _timeline: &Timeline, _runs: u32) -> Option<bool> {

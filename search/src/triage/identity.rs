@@ -15,6 +15,7 @@ use rashomon_harness::internal::logs::fatal::Fatal;
 use rashomon_harness::internal::logs::{errors, templates};
 use rashomon_harness::internal::results::recovery::MAJORITY_STALLED;
 use rashomon_harness::internal::workload::commands::names_property;
+use rashomon_nemesis::Node;
 
 use super::entry::Occurrences;
 use super::evidence::Evidence;
@@ -199,6 +200,12 @@ impl Identity {
         }
     }
 
+    /// Like [`quote_from`](Self::quote_from), but leaves no lines if that run has none of the finding's.
+    pub(crate) fn quote_only_from(&mut self, evidence: &Evidence) {
+        self.lines.clear();
+        self.quote_from(evidence);
+    }
+
     /// Returns the kinds of fault that all runs have.
     pub(crate) fn common_faults(&self) -> Kinds {
         fault_kinds::common(&self.sufficient)
@@ -344,6 +351,8 @@ fn fault_noun(kind: &str) -> &str {
         "slow" => "slow messages",
         "hold" => "held messages",
         "lose" => "lost messages",
+        "drop" => "losing one kind of message",
+        "delay" => "delaying one kind of message",
         "duplicate" => "duplicated messages",
         "clock-offset" => "clock offsets",
         "add" => "adding a node",
@@ -356,7 +365,7 @@ fn fault_noun(kind: &str) -> &str {
 fn headline(line: &str) -> String {
     let message = templates::message(line);
     let is_prefix = |word: &&str| {
-        word.contains(|c: char| c.is_ascii_digit())
+        word.contains(|c: char| c.is_ascii_digit()) && word.parse::<Node>().is_err()
             || templates::DATE_WORDS.contains(&word.trim_end_matches(','))
             || word.starts_with('[') && word.ends_with(']')
             || !word.contains(char::is_alphabetic)
@@ -387,5 +396,10 @@ mod tests {
         ] {
             assert_eq!(super::headline(&format!("{prefix} crashed in May")), "crashed in May");
         }
+    }
+
+    #[test]
+    fn a_headline_keeps_the_node_with_which_its_message_begins() {
+        assert_eq!(super::headline("03:51:56 n1 and n2 differ"), "n1 and n2 differ");
     }
 }

@@ -129,7 +129,9 @@ impl Measures {
             "stop" => FaultKind::Restart,
             "pause" | "squeeze" => FaultKind::Pause,
             "slow-cpu" => FaultKind::Cpu,
-            "slow" | "lose" | "duplicate" | "limit" | "reset" | "half-open" => FaultKind::Link,
+            "slow" | "lose" | "duplicate" | "limit" | "reset" | "half-open" | "drop" | "delay" => {
+                FaultKind::Link
+            }
             "clock-jump" | "clock-drift" | "clock-strobe" | "clock-offset" => FaultKind::Clock,
             "add" | "remove" | "retire" | "transfer" => FaultKind::Membership,
             "stall" | "slow-disk" | "full-disk" | "fsync-failure" | "disk-error" | "power-loss"

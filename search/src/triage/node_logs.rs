@@ -48,6 +48,11 @@ pub(super) fn distinct_lines(run: &RunDir) -> Vec<(Hash, String)> {
 pub struct Ordinary(Mutex<BTreeMap<String, HashSet<Hash>>>);
 
 impl Ordinary {
+    /// Returns a copy, which learns nothing from the original, and teaches it nothing.
+    pub(crate) fn snapshot(&self) -> Self {
+        Ordinary(Mutex::new(self.lock().clone()))
+    }
+
     pub(super) fn lock(&self) -> MutexGuard<'_, BTreeMap<String, HashSet<Hash>>> {
         self.0.lock()
     }

@@ -161,7 +161,7 @@ fn kafka_workload_catches_each_planted_bug() {
     for (bug, why) in [
         ("loses", "no-lost-messages"),
         ("forgets", "no-lost-messages is violated: key x"),
-        ("lags", "but it was missing when the final reader at n0 read the whole log"),
+        ("lags", "but it was missing when the final reader of n0 read the whole log"),
         ("same-offset", "one-message-per-offset is violated: key x"),
         ("refuses", "failed to send it"),
         ("backwards", "in-order is violated: key x"),

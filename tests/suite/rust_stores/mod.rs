@@ -7,4 +7,5 @@ mod rust_admin;
 mod rust_test_output;
 mod rust_tests;
 mod rust_threads;
+mod rust_timing;
 mod rust_virtual_time;

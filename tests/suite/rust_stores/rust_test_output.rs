@@ -328,8 +328,9 @@ fn panics_go_into_the_log_and_not_to_the_output() {
     assert!(output.contains("VIOLATION in failover"), "{output}");
     // The only panic that Rust prints is that of the test.
     assert_eq!(output.lines().filter(|line| line.starts_with("thread '")).count(), 1, "{output}");
-    // The log, the kind of violation, its example and its identity have it once each.
-    assert_eq!(output.matches("a backup serves").count(), 4, "{output}");
+    // The line before minimising, the log, the kind of violation, its example and its identity have it
+    // once each.
+    assert_eq!(output.matches("a backup serves").count(), 5, "{output}");
     let log = logged(&dir).join("\n");
     assert!(log.contains(&format!("ERROR panicked at {}", file!())), "{log}");
     assert!(log.contains("::assert_is_primary"), "no backtrace: {log}");
@@ -344,6 +345,16 @@ fn a_seed_that_passes_formats_no_routine_events() {
         assert!(output.contains("formatted "), "{output}");
         assert_eq!(output.contains("formatted 0 events"), is_free, "{output}");
     }
+}
+
+#[test]
+fn the_seed_and_the_verdict_are_printed_before_minimising_although_cargo_holds_output_back() {
+    let output = run(&TestDir::new(), "panics", &format!("{CUT} --minimise-time 1s"), &[]);
+    let (_, after) =
+        output.split_once("failover: minimising the VIOLATION of seed 1: ").expect(&output);
+    assert!(after.lines().next().unwrap().contains("a backup serves"), "{output}");
+    // Cargo prints what it has held back under a heading.
+    assert!(!output.contains(" stdout ----\nfailover: minimising"), "{output}");
 }
 
 #[test]

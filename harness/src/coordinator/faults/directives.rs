@@ -279,6 +279,9 @@ impl FaultScheduler {
                 }
                 out.record(fault_log::healed(fault, took_effect, &observed));
                 out.print_progress(|| format!("{action}: {observed}"));
+                if self.is_library && self.is_idle() && self.failovers.current.is_some() {
+                    self.renew_failover(out);
+                }
             }
         }
     }

@@ -14,6 +14,7 @@ use crate::coordinator::clients::Completion;
 use crate::coordinator::machine::EffectQueue;
 use crate::events::failover::Failover;
 use crate::operation::entry::nanoseconds;
+use crate::system::membership::Task;
 
 /// The time in which a store that is serving answers the first write that proves it.
 const PROMPT_PROOF: Duration = Duration::from_secs(1);
@@ -66,6 +67,8 @@ pub(in crate::coordinator) struct Failovers {
     /// Whether some threads of a paused node may go on serving or sending heartbeats. A pause then sets no
     /// precedent or obligation, and the final step does not use it.
     pub(in crate::coordinator) has_partial_pauses: bool,
+    /// Whether the members were in doubt when the current failover began.
+    is_during_change: bool,
     /// The nodes that have acknowledged a write, each with whether it has done so since the latest heal.
     has_written: BTreeMap<Node, bool>,
     /// The nodes that are down after a graceful stop, in which they could hand over their duties.
@@ -169,21 +172,27 @@ impl FaultScheduler {
                 || self.lost.contains(node)
                 || paused.contains(*node, NodeFault::Pause)
         };
+        let nodes = self.possible_members();
         let running: BTreeSet<Node> =
-            self.cluster.nodes.iter().copied().filter(|node| !is_stopped(node)).collect();
+            nodes.iter().copied().filter(|node| !is_stopped(node)).collect();
         let mut blocked = Grudge::default();
+        let mut impaired = Grudge::default();
         let mut has_other_faults = false;
         for fault in &self.open {
             match &fault.action {
                 Action::Link(fault, links) if fault.blocks_all_messages() => blocked.extend(links),
-                Action::Shutdown(..) => {}
+                Action::Link(_, links) => impaired.extend(links),
+                Action::Shutdown(..) | Action::Add(_) | Action::Remove(_) | Action::Retire(_) => {}
                 Action::Node(NodeFault::Pause, _) if !self.failovers.has_partial_pauses => {}
                 _ => has_other_faults = true,
             }
         }
-        let members = self.counted_members();
-        let Some(lost) = lost_minority(&members, &running, &blocked) else { return };
-        let others = &self.cluster.nodes - &lost;
+        let Some(lost) = lost_minority(&self.possible_voters(), &running, &blocked) else { return };
+        let others = &nodes - &lost;
+        // It does not matter what else happens to the links of a node that is lost.
+        has_other_faults |=
+            impaired.links().any(|(from, to)| others.contains(&from) && others.contains(&to));
+        self.failovers.is_during_change = !self.doubtful_voters().is_empty();
         let is_isolated = |from: Node, to: Node| {
             let should_be_blocked = !others.contains(&from);
             blocked.contains(from, to) == should_be_blocked
@@ -201,6 +210,15 @@ impl FaultScheduler {
         self.note_disturbances();
     }
 
+    /// Begins the current failover anew, because what has disturbed its majority is over. Without the claim,
+    /// a transfer must not pass for a failover that the store has made by itself.
+    pub(super) fn renew_failover(&mut self, out: &mut EffectQueue) {
+        if self.failovers.claims_any_minority {
+            self.end_failover(out);
+            self.begin_failover(out.now);
+        }
+    }
+
     /// Ends and records the current failover, if there is one. It may set a precedent.
     pub(super) fn end_failover(&mut self, out: &mut EffectQueue) {
         self.failovers.obligation = None;
@@ -211,6 +229,7 @@ impl FaultScheduler {
         }
         if let Some(time) = survived
             && self.failovers.is_healthy
+            && !self.failovers.is_during_change
             && self.was_loss_abrupt(&failover)
         {
             self.failovers.has_replaced_leader |= failover.has_lost_leader();
@@ -231,11 +250,11 @@ impl FaultScheduler {
             && (is_cut || !failover.is_partition)
     }
 
-    /// Relieves the majority if a custom fault, admin action, crash point or request may disturb it.
+    /// Relieves the majority if a custom fault, admin action, crash point or transfer may disturb it.
     pub(in crate::coordinator) fn note_disturbances(&mut self) {
         if self.has_custom_faults()
             || self.directives.is_acting()
-            || !self.orders.has_finished_requests_of(None)
+            || self.orders.pending_tasks().any(|task| matches!(task, Task::Transfer(_)))
         {
             self.failovers.is_healthy = false;
             self.failovers.obligation = None;
@@ -245,25 +264,38 @@ impl FaultScheduler {
     /// Returns whether any majority can have an obligation.
     fn can_oblige(&self) -> bool {
         let failovers = &self.failovers;
-        // After an abandoned change, the nodes may count other members than the run does.
-        let has_abandoned_change = self.counts.given_up > 0 || !self.in_doubt.is_empty();
-        let is_in_doubt = failovers.has_lasting_fault || has_abandoned_change;
-        failovers.is_enforced && !failovers.has_unknown_routes && !is_in_doubt
+        failovers.is_enforced && !failovers.has_unknown_routes && !failovers.has_lasting_fault
     }
 
-    /// Returns whether any minority could be taken away, if the store claimed to survive that.
-    pub(in crate::coordinator) fn lacks_only_claim(&self) -> bool {
-        self.can_oblige() && self.failovers.removal.is_some() && !self.failovers.claims_any_minority
+    /// Returns why no minority could be taken away, and what to do about it.
+    pub(in crate::coordinator) fn why_none_is_taken_away(&self) -> &'static str {
+        let failovers = &self.failovers;
+        if failovers.has_unknown_routes {
+            "the clients choose their own nodes, so they may never try the majority"
+        } else if failovers.has_lasting_fault {
+            "a fault of a clock, disk, file or memory may still have effects; also run without such faults"
+        } else if failovers.removal.is_none() {
+            "no cut, pause or kill has taken effect; add one to the faults"
+        } else if !failovers.claims_any_minority {
+            "the store does not claim to survive any minority (survives_minority)"
+        } else {
+            "a change of members was abandoned, and the others may not be a majority; see why it \
+             failed in the nodes' logs"
+        }
     }
 
     /// Returns why the other members must serve without `lost`, if they must.
     fn obligation(&self, lost: &BTreeSet<Node>, is_partition: bool) -> Option<Obligation> {
         let failovers = &self.failovers;
-        if !self.can_oblige() {
+        if !self.can_oblige() || !self.has_quorum_without(lost) {
             return None;
         }
         if failovers.claims_any_minority {
             return Some(Obligation::Claimed);
+        }
+        // A precedent holds only for the same members.
+        if !self.doubtful_voters().is_empty() {
+            return None;
         }
         // A store that moves its leader only on request may have served while these nodes followed.
         let loses_leader = self.last_leader.is_some_and(|leader| lost.contains(&leader.node));
@@ -334,7 +366,8 @@ impl FaultScheduler {
         nodes: BTreeSet<Node>,
         out: &mut EffectQueue,
     ) {
-        let links = Grudge::between(&nodes, &(&self.cluster.nodes - &nodes), Direction::Both);
+        let others = &self.possible_members() - &nodes;
+        let links = Grudge::between(&nodes, &others, Direction::Both);
         let action = match self.failovers.removal {
             Some(Removal::Cut) | None => Action::Link(LinkFault::Cut, links),
             Some(Removal::Hold) => Action::Link(LinkFault::Hold, links),

@@ -158,15 +158,8 @@ impl FaultScheduler {
         concluded: FinishedRequest,
         out: &mut EffectQueue,
     ) {
-        let FinishedRequest { task, fault, done, may_have_applied, of_leader } = concluded;
-        match task {
-            Task::Add(node) if done => _ = self.in_doubt.remove(&node),
-            Task::Add(node) => _ = self.in_doubt.insert(node),
-            Task::Remove(node) | Task::Retire(node) if !done && may_have_applied => {
-                self.in_doubt.insert(node);
-            }
-            _ => {}
-        }
+        self.update_doubts(&concluded);
+        let FinishedRequest { task, fault, done, of_leader, .. } = concluded;
         if fault.is_some() {
             out.print_progress(|| format!("{task}: {}", if done { "done" } else { "given up" }));
         }
@@ -207,12 +200,9 @@ impl FaultScheduler {
             let OpenFault { id, action, done, .. } = self.open.remove(index);
             let observed = format!("{done} of {} orders carried out", Task::of(&action).len());
             out.record(fault_log::healed(id, done > 0, &observed));
-            // A transfer to a node that is away must not keep the majority from serving for long. Without
-            // the claim, a transfer must not pass for a failover that the store has made by itself.
-            let is_transfer = matches!(action, Action::Transfer(_));
-            if done > 0 && is_transfer && self.failovers.claims_any_minority {
-                self.end_failover(out);
-                self.begin_failover(out.now);
+            // A transfer to a node that is away must not keep the majority from serving for long.
+            if done > 0 && matches!(action, Action::Transfer(_)) {
+                self.renew_failover(out);
             }
         }
     }
@@ -220,6 +210,7 @@ impl FaultScheduler {
     /// Handles a node's permanent departure from the cluster. A fault that stopped this node ends,
     /// unless other nodes that it stopped are still down.
     fn on_node_left(&mut self, node: Node, out: &mut EffectQueue) {
+        self.retired.insert(node);
         self.cluster.down.remove(&node);
         let down = &self.cluster.down;
         let is_over = |open: &mut OpenFault| match &open.action {

@@ -13,8 +13,10 @@ pub(crate) mod pacing;
 mod quiet;
 mod roles;
 mod sequence;
+mod signals;
 mod spacing;
 mod stopped_nodes;
+mod voters;
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -78,6 +80,8 @@ pub(super) struct FaultScheduler {
     fault_count: u64,
     /// The executed steps, with their actual times and resolved nodes.
     executed: Vec<Step>,
+    /// The ordinary steps that replace those which depended on [`signals`], by index.
+    pinned: BTreeMap<usize, StepKind>,
     /// Commands waiting to run, in order.
     commands: VecDeque<FaultCommand>,
     current: Option<RunningFaultCommand>,
@@ -90,6 +94,14 @@ pub(super) struct FaultScheduler {
     restore_failed: bool,
     /// The nodes that should be members, but whose last addition or removal did not succeed.
     in_doubt: BTreeSet<Node>,
+    /// The number of nodes that founded the cluster.
+    initial_size: u16,
+    /// Whether the nodes are those of a Rust library. Each then votes throughout the change that adds or
+    /// removes it, a removal cancels a pending addition, and no admin action takes a node out of service.
+    /// Some databases start a new node only after its addition, or stop one that leaves.
+    pub(super) is_library: bool,
+    /// The nodes that have been stopped for good.
+    retired: BTreeSet<Node>,
     /// Whether the run is transferring leadership to each node for the final reads.
     is_rotating: bool,
     /// Whether to record that a schedule's fault aimed at `leader` hit a random node instead, even
@@ -214,6 +226,7 @@ impl FaultScheduler {
             kept: KeptFaults::default(),
             fault_count: 0,
             executed: Vec::new(),
+            pinned: BTreeMap::new(),
             commands: VecDeque::new(),
             current: None,
             is_injecting_initial_faults: false,
@@ -222,6 +235,9 @@ impl FaultScheduler {
             counts: RequestCounts::default(),
             restore_failed: false,
             in_doubt: BTreeSet::new(),
+            initial_size: plan.nodes,
+            is_library: false,
+            retired: BTreeSet::new(),
             is_rotating: false,
             records_leader_substitutes: false,
             is_live: false,
@@ -400,6 +416,10 @@ impl FaultScheduler {
 
     pub(super) fn living_members(&self) -> BTreeSet<Node> {
         self.cluster.nodes.difference(&self.lost).copied().collect()
+    }
+
+    pub(super) fn is_living_member(&self, node: Node) -> bool {
+        self.cluster.nodes.contains(&node) && !self.lost.contains(&node)
     }
 
     /// Records leader changes, and link faults that have taken effect.
@@ -584,7 +604,11 @@ impl FaultScheduler {
         }
         self.on_step_acting(step);
         self.count_missed_writes();
-        if let Some(resolved) = self.resolve_step(number, step, profile, out) {
+        if self.is_live {
+            self.tracker.roles.leaving = &self.possible_members() - &self.cluster.nodes;
+        }
+        if let Some(mut resolved) = self.resolve_step(number, step, profile, out) {
+            self.pin_message_kind(number, &mut resolved);
             let at = Duration::from_nanos(out.now);
             self.executed.push(Step::at(at, resolved.action.fault()));
             if resolved.asked.is_injection() {

@@ -64,6 +64,7 @@ enum Until {
     Admin,
     Membership,
     Majority,
+    RareLogLine(BTreeSet<Node>),
 }
 
 impl Sequence {
@@ -97,6 +98,22 @@ impl Sequence {
             _ => false,
         };
         self.waiting.take_if(is_met);
+    }
+
+    /// Ends a wait for a rare log line of `node`. Returns its step and its start, if there is one.
+    pub(super) fn on_rare_log_line(
+        &mut self,
+        node: Node,
+        out: &mut EffectQueue,
+    ) -> Option<(usize, u64)> {
+        let waiting = self.waiting.as_mut()?;
+        if !matches!(&waiting.until, Until::RareLogLine(nodes) if nodes.contains(&node)) {
+            return None;
+        }
+        // A timer ends it, as it does in the pinned schedule.
+        waiting.until = Until::Deadline;
+        out.set_timer(out.now, Alarm::Triggered(waiting.step));
+        Some((waiting.step, waiting.since))
     }
 
     pub(super) fn on_admin_action_finished(&mut self, fault: u64) {
@@ -200,6 +217,11 @@ impl FaultScheduler {
             Some(Event::Writes(count)) => Until::Writes(*count),
             Some(Event::Answer(nodes)) => {
                 Until::Answer(self.resolve_nodes(step, nodes, self.cluster.nodes.clone()))
+            }
+            Some(Event::RareLogLine(nodes)) => {
+                let candidates = self.possible_members();
+                let state = (&self.cluster, &self.tracker.roles);
+                Until::RareLogLine(nodes.resolve_with(candidates, state, &mut self.plan.rng(step)))
             }
             None => Until::Deadline,
         };

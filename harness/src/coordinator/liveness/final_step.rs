@@ -301,15 +301,17 @@ impl Run {
         let Some(liveness) = &mut self.liveness else { return };
         let can_write = liveness.updates.has_template() && !rounds.rejects_writes;
         let reason = if liveness.is_stopped {
-            "; the run was stopped first"
+            "the run was stopped first"
         } else if liveness.is_limited_to_schedule {
-            "; nodes that were already running get only the faults of the schedule"
-        } else if can_write && self.faults.lacks_only_claim() {
-            "; the store does not claim to survive any minority (survives_minority)"
+            "nodes that were already running get only the faults of the schedule"
+        } else if !can_write {
+            "the store accepted no write that this check could repeat; also run a workload of registers"
+        } else if rounds.tried.len() > rounds.survived.len() {
+            "no write showed that the others served alone"
         } else {
-            ""
+            self.faults.why_none_is_taken_away()
         };
         liveness.outcome.figure = figure;
-        liveness.outcome.caveat = has_gap.then(|| gap + reason);
+        liveness.outcome.caveat = has_gap.then(|| format!("{gap}; {reason}"));
     }
 }

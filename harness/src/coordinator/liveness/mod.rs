@@ -258,7 +258,7 @@ impl Run {
             return;
         };
         if liveness.demand.as_ref().is_none_or(|demand| demand.since != failover.from) {
-            let homes = &(&self.faults.living_members() - &failover.lost) - &self.internal;
+            let homes = &(&self.faults.certain_members() - &failover.lost) - &self.internal;
             let allowed = liveness.allowed_time(&self.faults.failovers);
             liveness.begin_demand(homes, failover.from, allowed);
         }
@@ -296,7 +296,7 @@ impl Run {
     /// Describes the deadline that the majority of `failover` has missed.
     fn suspect_stall(&mut self, failover: &Failover, obligation: Obligation) {
         let now = self.out.now;
-        let majority = &self.faults.counted_members() - &failover.lost;
+        let majority = &self.faults.possible_voters() - &failover.lost;
         let lost = self.list_nodes(&failover.lost, "and");
         let reason = match obligation {
             Obligation::Claimed => {
@@ -307,10 +307,14 @@ impl Run {
             }
         };
         let leader = self.faults.leader().filter(|leader| majority.contains(leader));
+        let change = match self.faults.doubtful_voters() {
+            nodes if nodes.is_empty() => String::new(),
+            nodes => format!("; the membership of {} was changing", self.list_nodes(&nodes, "and")),
+        };
         // A summary shows only the beginning.
         let message = format!(
             "{}, {} accepted no write for {} with {lost} {}, so {} is probably stuck; {reason}, and they \
-             were running and connected{}{}",
+             were running and connected{}{}{change}",
             at_time(Duration::from_nanos(now)),
             self.list_nodes(&majority, "and"),
             span(now - failover.from),

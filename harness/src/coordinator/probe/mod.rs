@@ -9,7 +9,6 @@
 
 pub mod log;
 
-use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -287,10 +286,10 @@ impl Probe {
         }
     }
 
-    /// Stops waiting for the nodes that are not among `members`, which cannot show any write.
-    fn forget_departed(&mut self, members: &BTreeSet<Node>) {
+    /// Stops waiting for the nodes that are no living members, which cannot show any write.
+    fn forget_departed(&mut self, is_living_member: impl Fn(Node) -> bool) {
         let nodes = self.nodes.iter_mut().enumerate();
-        for (index, node) in nodes.filter(|(_, node)| !members.contains(&node.node)) {
+        for (index, node) in nodes.filter(|(_, node)| !is_living_member(node.node)) {
             for awaited in node.backlog.drain(..) {
                 self.log.writes[awaited.write].nodes[index].has_appeared = true;
             }
@@ -398,7 +397,7 @@ impl Run {
             probe.wake = 0;
         }
         if probe.wake <= self.out.now {
-            probe.forget_departed(&self.faults.living_members());
+            probe.forget_departed(|node| self.faults.is_living_member(node));
             if let Some(recovery) = probe.advance(is_working, &mut self.out) {
                 self.end_after_final_step(recovery);
             }

@@ -193,8 +193,12 @@ fn link_effect(
             (EffectKind::CannotReceive, "received nothing from")
         }
         LinkFault::Cut | LinkFault::Hold => (EffectKind::PartlyCutOff, "lost messages to or from"),
-        LinkFault::Slow(_) | LinkFault::Limit(_) => (EffectKind::SlowLinks, "had slow links with"),
-        LinkFault::Lose(_) => (EffectKind::LossyLinks, "lost messages on its links with"),
+        LinkFault::Slow(_) | LinkFault::Limit(_) | LinkFault::Delay(..) => {
+            (EffectKind::SlowLinks, "had slow links with")
+        }
+        LinkFault::Lose(_) | LinkFault::Drop(_) => {
+            (EffectKind::LossyLinks, "lost messages on its links with")
+        }
         LinkFault::Reset | LinkFault::HalfOpen => {
             (EffectKind::BrokenConnections, "had broken connections with")
         }

@@ -15,6 +15,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::language::fault::link_fault::{LinkFault, Rate};
+use crate::language::fault::message_kind::MessageKind;
 use crate::language::fault::node_fault::Percent;
 
 /// Whether a link forwards, drops or holds data.
@@ -86,6 +87,8 @@ pub(super) struct SharedCounters {
     reset_pending: AtomicBool,
     /// Time until which a rate-limited link is busy.
     busy_until: Mutex<Option<Instant>>,
+    /// The active faults that act on one kind of message, the latest last.
+    of_kinds: Mutex<Vec<LinkFault>>,
 }
 
 /// Injects and heals the faults of one link. Dropping it closes the link.
@@ -143,6 +146,9 @@ impl FaultControl {
                 LinkFault::Limit(rate) => state.impairments.limit = Some(rate),
                 LinkFault::Reset => self.shared.reset_pending.store(true, Relaxed),
                 LinkFault::HalfOpen => state.half_opens += 1,
+                LinkFault::Drop(_) | LinkFault::Delay(..) => {
+                    self.shared.of_kinds.lock().push(link_fault);
+                }
             }
         });
     }
@@ -151,6 +157,7 @@ impl FaultControl {
     pub(super) fn heal(&self) {
         self.state.send_modify(|state| {
             self.shared.reset_pending.store(false, Relaxed);
+            self.shared.of_kinds.lock().clear();
             state.mode = LinkMode::Open;
             state.impairments = Impairments::default();
             state.has_fault = false;
@@ -192,6 +199,12 @@ impl FaultWatcher {
             LinkMode::Hold => WriteAttempt::Held,
             LinkMode::Open => WriteAttempt::Written(write()),
         }
+    }
+
+    /// Returns the latest active fault that acts only on messages of this `kind`.
+    pub(super) fn fault_of_kind(&self, kind: MessageKind) -> Option<LinkFault> {
+        let faults = self.shared.of_kinds.lock();
+        faults.iter().rfind(|fault| fault.message_kind() == Some(kind)).copied()
     }
 
     /// Returns `true` if a connection-reset fault is pending, and clears it so that it fires once.

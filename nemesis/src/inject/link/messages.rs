@@ -12,6 +12,8 @@ use tokio::sync::oneshot;
 
 use super::fault_state::{FaultWatcher, LinkMode, add_to_counter};
 use super::relay::DELAY_FACTORS;
+use crate::language::fault::link_fault::LinkFault;
+use crate::language::fault::message_kind::MessageKind;
 use crate::language::fault::node_fault::Percent;
 
 /// The delay of a healthy link, in milliseconds. It varies so that seeds order events differently.
@@ -55,27 +57,37 @@ impl MessageLink {
         MessageLink { faults, rng, runtime: Handle::current(), queue: Arc::default() }
     }
 
-    /// Calls `deliver` when the message arrives, or drops it if the message is lost. It overtakes no
-    /// other message that was sent with this method.
-    pub fn send(&mut self, deliver: impl FnOnce() + Send + 'static) {
-        self.transmit(Some(self.queue.join()), Box::new(deliver));
+    /// Calls `deliver` when the message of this `kind` arrives, or drops it if the message is lost. It
+    /// overtakes no other message that was sent with this method, not even one of a delayed kind.
+    pub fn send(&mut self, kind: MessageKind, deliver: impl FnOnce() + Send + 'static) {
+        self.transmit(kind, Some(self.queue.join()), Box::new(deliver));
     }
 
     /// Like [`send`](Self::send), but later messages may overtake this one.
-    pub fn send_unordered(&mut self, deliver: impl FnOnce() + Send + 'static) {
-        self.transmit(None, Box::new(deliver));
+    pub fn send_unordered(&mut self, kind: MessageKind, deliver: impl FnOnce() + Send + 'static) {
+        self.transmit(kind, None, Box::new(deliver));
     }
 
     /// A message without a `place` joins the queue after its delay.
-    fn transmit(&mut self, place: Option<Place>, deliver: Box<dyn FnOnce() + Send>) {
+    fn transmit(
+        &mut self,
+        kind: MessageKind,
+        place: Option<Place>,
+        deliver: Box<dyn FnOnce() + Send>,
+    ) {
         let mut faults = self.faults.clone();
         let sent = faults.state();
+        let (is_dropped, slow) = match faults.fault_of_kind(kind) {
+            Some(LinkFault::Delay(_, by)) => (false, sent.impairments.slow.saturating_add(by)),
+            fault => (fault.is_some(), sent.impairments.slow),
+        };
         let is_unlucky =
             |chance: Percent| self.rng.random_range(0..Percent::WHOLE.get()) < chance.get();
         let is_lost = sent.mode == LinkMode::Cut
+            || is_dropped
             || sent.impairments.lose.is_some_and(is_unlucky)
             || faults.take_pending_reset();
-        let slowdown = sent.impairments.slow.mul_f64(self.rng.random_range(DELAY_FACTORS));
+        let slowdown = slow.mul_f64(self.rng.random_range(DELAY_FACTORS));
         let delay = Duration::from_millis(self.rng.random_range(LATENCY_MS)) + slowdown;
         if is_lost || sent.mode == LinkMode::Hold || !slowdown.is_zero() {
             add_to_counter(&faults.shared.stopped_bytes, 1);
@@ -99,7 +111,6 @@ impl MessageLink {
 mod tests {
     use super::*;
     use crate::inject::link::Links;
-    use crate::language::fault::link_fault::LinkFault;
     use crate::language::nodes::Node;
 
     #[tokio::test(start_paused = true)]
@@ -109,10 +120,44 @@ mod tests {
             let mut links = Links::empty();
             let mut messages: MessageLink = links.message_link(link, 1);
             let (sender, receiver) = tokio::sync::oneshot::channel();
-            messages.send(move || sender.send(()).unwrap());
+            messages.send(MessageKind::Named("vote"), move || sender.send(()).unwrap());
             links.inject(fault, &[link].into_iter().collect()).unwrap();
             links.heal();
             assert_eq!(receiver.await.is_ok(), arrives, "{fault:?}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_fault_on_one_kind_spares_the_others_and_keeps_a_promised_order() {
+        let link = (Node(1), Node(2));
+        let [vote, append] = ["vote", "append"].map(MessageKind::Named);
+        let delay = LinkFault::Delay(vote, Duration::from_secs(1));
+        for (fault, is_ordered, expected) in [
+            (LinkFault::Drop(vote), true, vec![append]),
+            (delay, true, vec![vote, append]),
+            (delay, false, vec![append, vote]),
+        ] {
+            let mut links = Links::empty();
+            let mut messages = links.message_link(link, 1);
+            links.inject(fault, &[link].into_iter().collect()).unwrap();
+            let arrived = Arc::new(Mutex::new(Vec::new()));
+            let mut send = |kind| {
+                let arrived = arrived.clone();
+                let deliver = move || arrived.lock().push(kind);
+                match is_ordered {
+                    true => messages.send(kind, deliver),
+                    false => messages.send_unordered(kind, deliver),
+                }
+            };
+            send(vote);
+            send(append);
+            tokio::time::sleep(Duration::from_secs(2)).await;
+            assert_eq!(std::mem::take(&mut *arrived.lock()), expected, "{fault:?}");
+
+            assert!(links.heal()[0].took_effect());
+            send(vote);
+            tokio::time::sleep(Duration::from_millis(10)).await;
+            assert_eq!(*arrived.lock(), [vote]);
         }
     }
 }

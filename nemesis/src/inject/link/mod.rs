@@ -216,6 +216,7 @@ impl Links {
     /// - *Reset*: half of the next chunk is delivered, then its connection is reset.
     /// - *Half-open*: open connections become half-open. They are reset at the receiver only, and data
     ///   from the sender is discarded.
+    /// - *Drop* and *delay*: act only on a [`MessageLink`], because bytes have no kind.
     ///
     /// # Errors
     /// Fails without any change if a link is unknown.

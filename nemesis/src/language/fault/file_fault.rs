@@ -18,10 +18,12 @@ pub enum FileFault {
 
 impl FileFault {
     /// All file faults.
+    #[doc(hidden)]
     pub const ALL: [FileFault; 4] =
         [FileFault::Flip, FileFault::Truncate, FileFault::Save, FileFault::Rollback];
 
     /// Returns the fault's keyword in a schedule, such as `flip`.
+    #[doc(hidden)]
     pub fn name(self) -> &'static str {
         match self {
             FileFault::Flip => "flip",

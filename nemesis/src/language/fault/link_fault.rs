@@ -7,6 +7,7 @@
 use std::fmt;
 use std::time::Duration;
 
+use crate::language::fault::message_kind::MessageKind;
 use crate::language::fault::node_fault::Percent;
 use crate::language::syntax::{Cursor, ParseError, display_time};
 
@@ -29,6 +30,10 @@ pub enum LinkFault {
     /// Currently open connections become half-open: data sent on them is lost, and the sender gets
     /// no error. New connections work.
     HalfOpen,
+    /// Messages of one kind are dropped. Only the nodes of a Rust library have kinds of message.
+    Drop(MessageKind),
+    /// Messages of one kind are delayed by 0.5 to 1.5 times this duration.
+    Delay(MessageKind, Duration),
 }
 
 /// A non-zero rate in bytes per second.
@@ -47,6 +52,7 @@ impl Rate {
     }
 
     /// Returns the time needed to transfer `bytes` bytes.
+    #[doc(hidden)]
     pub fn time_of(self, bytes: usize) -> Duration {
         Duration::from_secs_f64(bytes as f64 / f64::from(self.0))
     }
@@ -80,7 +86,7 @@ impl fmt::Display for Rate {
 
 impl LinkFault {
     /// One fault of each kind, with placeholder parameters.
-    const KINDS: [LinkFault; 7] = [
+    const KINDS: [LinkFault; 9] = [
         LinkFault::Cut,
         LinkFault::Hold,
         LinkFault::Slow(Duration::ZERO),
@@ -88,10 +94,12 @@ impl LinkFault {
         LinkFault::Limit(Rate(1)),
         LinkFault::Reset,
         LinkFault::HalfOpen,
+        LinkFault::Drop(MessageKind::Any),
+        LinkFault::Delay(MessageKind::Any, Duration::ZERO),
     ];
 
     /// Returns the schedule keywords of all link faults.
-    pub(crate) fn names() -> [&'static str; 7] {
+    pub(crate) fn names() -> [&'static str; 9] {
         LinkFault::KINDS.map(LinkFault::verb)
     }
 
@@ -111,12 +119,32 @@ impl LinkFault {
             LinkFault::Limit(_) => "limit",
             LinkFault::Reset => "reset",
             LinkFault::HalfOpen => "half-open",
+            LinkFault::Drop(_) => "drop",
+            LinkFault::Delay(..) => "delay",
         }
     }
 
     /// Returns `true` if the fault blocks all messages.
     pub fn blocks_all_messages(self) -> bool {
         matches!(self, LinkFault::Cut | LinkFault::Hold)
+    }
+
+    /// Returns the kind of message that the fault acts on, unless it acts on all.
+    #[doc(hidden)]
+    pub fn message_kind(self) -> Option<MessageKind> {
+        match self {
+            LinkFault::Drop(kind) | LinkFault::Delay(kind, _) => Some(kind),
+            _ => None,
+        }
+    }
+
+    /// Returns the fault for another `kind` of message, if it acts on one kind.
+    pub(crate) fn with_message_kind(self, kind: MessageKind) -> Self {
+        match self {
+            LinkFault::Drop(_) => LinkFault::Drop(kind),
+            LinkFault::Delay(_, by) => LinkFault::Delay(kind, by),
+            _ => self,
+        }
     }
 
     /// Describes the fault. The caller appends the affected links.
@@ -129,13 +157,22 @@ impl LinkFault {
             LinkFault::Limit(rate) => format!("no more than {rate}"),
             LinkFault::Reset => "the next message breaks off".to_owned(),
             LinkFault::HalfOpen => "open connections lead nowhere".to_owned(),
+            LinkFault::Drop(kind) => format!("no {kind} messages"),
+            LinkFault::Delay(kind, by) => {
+                format!("{kind} messages take {} longer", display_time(by))
+            }
         }
     }
 
     /// Parses the fault's parameter, such as `by 3s` in `slow n1 | n2 by 3s`.
     pub(crate) fn parse_argument(self, cursor: &mut Cursor<'_>) -> Result<Self, ParseError> {
         Ok(match self {
-            LinkFault::Cut | LinkFault::Hold | LinkFault::Reset | LinkFault::HalfOpen => self,
+            LinkFault::Cut
+            | LinkFault::Hold
+            | LinkFault::Reset
+            | LinkFault::HalfOpen
+            | LinkFault::Drop(_) => self,
+            LinkFault::Delay(kind, _) => LinkFault::Delay(kind, cursor.parse_by_duration()?),
             LinkFault::Slow(_) => LinkFault::Slow(cursor.parse_by_duration()?),
             LinkFault::Lose(_) => LinkFault::Lose(cursor.parse_at_percent(100)?),
             LinkFault::Limit(_) => {
@@ -155,10 +192,14 @@ impl LinkFault {
     /// Formats the fault's parameter, such as `by 3s` in `slow n1 | n2 by 3s`.
     pub(crate) fn write(self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            LinkFault::Slow(by) => write!(f, " by {}", display_time(by)),
+            LinkFault::Slow(by) | LinkFault::Delay(_, by) => write!(f, " by {}", display_time(by)),
             LinkFault::Lose(chance) => write!(f, " at {chance}"),
             LinkFault::Limit(rate) => write!(f, " to {rate}"),
-            LinkFault::Cut | LinkFault::Hold | LinkFault::Reset | LinkFault::HalfOpen => Ok(()),
+            LinkFault::Cut
+            | LinkFault::Hold
+            | LinkFault::Reset
+            | LinkFault::HalfOpen
+            | LinkFault::Drop(_) => Ok(()),
         }
     }
 }

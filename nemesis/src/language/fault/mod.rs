@@ -9,13 +9,14 @@
 pub mod crash_point;
 pub(crate) mod file_fault;
 pub(crate) mod link_fault;
+pub(crate) mod message_kind;
 pub mod node_fault;
 pub(crate) mod shutdown;
 
 use std::collections::BTreeSet;
 use std::fmt;
 
-use rand::seq::SliceRandom;
+use rand::seq::{IndexedRandom, SliceRandom};
 use rand_chacha::ChaCha8Rng;
 
 use crate::language::action::{Action, Resolved, concrete_nodes};
@@ -25,6 +26,7 @@ use crate::language::role::Roles;
 use crate::language::syntax::{Cursor, ParseError, impl_from_str_and_serde};
 use file_fault::FileFault;
 use link_fault::LinkFault;
+use message_kind::MessageKind;
 use node_fault::{NodeFault, Part};
 use shutdown::Shutdown;
 
@@ -212,6 +214,14 @@ impl Fault {
         }
     }
 
+    /// Returns the kind of message that the fault acts on, if it acts on one kind.
+    pub fn message_kind(&self) -> Option<MessageKind> {
+        match self {
+            Fault::Link(link_fault, _) => link_fault.message_kind(),
+            _ => None,
+        }
+    }
+
     /// Returns `true` if this is a membership change or a leadership transfer.
     pub fn is_reconfiguration(&self) -> bool {
         matches!(self, Fault::Add(_) | Fault::Remove(_) | Fault::Retire(_) | Fault::Transfer(_))
@@ -252,13 +262,16 @@ impl Fault {
             }
             // Include the leader even if it is not a member: a removed node may still act as
             // leader, briefly or because of a bug.
-            Fault::Link(..) => cluster.nodes.iter().copied().chain(cluster.leader).collect(),
+            Fault::Link(..) => {
+                cluster.nodes.union(&roles.leaving).copied().chain(cluster.leader).collect()
+            }
             _ => cluster.nodes.clone(),
         };
         let mut resolver = NodeSetResolver::new(cluster, roles, pool, rng);
         let action = match self {
             Fault::Link(link_fault, partition) => {
-                Action::Link(*link_fault, partition.resolve(&mut resolver))
+                let links = partition.resolve(&mut resolver);
+                on_chosen_kind(*link_fault, links, &roles.message_kinds, resolver.rng)
             }
             Fault::Heal => Action::Heal,
             Fault::Shutdown(shutdown, set) => {
@@ -346,8 +359,11 @@ impl Fault {
 
     pub(crate) fn parse(cursor: &mut Cursor<'_>) -> Result<Self, ParseError> {
         let word = cursor.peek();
-        if let Some(link_fault) = LinkFault::named(word) {
+        if let Some(mut link_fault) = LinkFault::named(word) {
             cursor.advance();
+            if link_fault.message_kind().is_some() {
+                link_fault = link_fault.with_message_kind(MessageKind::parse(cursor)?);
+            }
             let links = Partition::parse(cursor)?;
             return Ok(Fault::Link(link_fault.parse_argument(cursor)?, links));
         }
@@ -406,6 +422,23 @@ pub fn fault_keywords() -> Vec<&'static str> {
         .collect()
 }
 
+/// Returns the action of `fault` on `links`, with one of the `kinds` in place of `any`. It has no links
+/// if no message has been sent yet.
+fn on_chosen_kind(
+    fault: LinkFault,
+    links: Grudge,
+    kinds: &[MessageKind],
+    rng: &mut ChaCha8Rng,
+) -> Action {
+    if fault.message_kind() != Some(MessageKind::Any) {
+        return Action::Link(fault, links);
+    }
+    match kinds.choose(rng) {
+        Some(kind) => Action::Link(fault.with_message_kind(*kind), links),
+        None => Action::Link(fault, Grudge::default()),
+    }
+}
+
 fn only_element<T>([one]: [T; 1]) -> T {
     one
 }
@@ -453,6 +486,7 @@ impl fmt::Display for Fault {
         f.write_str(self.verb())?;
         match self {
             Fault::Link(link_fault, partition) => {
+                link_fault.message_kind().iter().try_for_each(|kind| write!(f, " {kind} on"))?;
                 write!(f, " {partition}")?;
                 link_fault.write(f)
             }

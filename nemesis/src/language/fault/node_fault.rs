@@ -146,6 +146,7 @@ pub enum Part {
 
 impl Part {
     /// All node components that a fault can affect.
+    #[doc(hidden)]
     pub const ALL: [Part; 3] = [Part::Process, Part::Clock, Part::Disk];
 
     /// Returns the schedule keyword that heals this component's faults: `resume`, `steady` or
@@ -194,6 +195,7 @@ impl NodeFault {
     }
 
     /// Returns the fault's keyword in a schedule, such as `pause`.
+    #[doc(hidden)]
     pub fn verb(self) -> &'static str {
         match self {
             NodeFault::Pause => "pause",
@@ -221,6 +223,7 @@ impl NodeFault {
 
     /// Returns `true` for out-of-memory, full-disk and fsync-failure faults. They have no effect
     /// until the node next allocates, writes or syncs, and then make it exit.
+    #[doc(hidden)]
     pub fn exhausts_resource(self) -> bool {
         matches!(self, NodeFault::Squeeze | NodeFault::FullDisk | NodeFault::FsyncFailure)
     }

@@ -64,7 +64,7 @@ use draft::Draft;
 use interval::RandomFaults;
 use parse::{parse_repeated_sequence, parse_repeating_step};
 use settings::Settings;
-use step::Step;
+use step::{Step, StepKind};
 use when::Then;
 
 /// Maximum number of steps in a schedule after its `every` and `repeat` lines are expanded.
@@ -118,6 +118,19 @@ impl Schedule {
     #[must_use]
     pub fn filter_map(&self, edit: impl FnMut(&Step) -> Option<Step>) -> Self {
         self.with_lines(draft::to_lines(&self.steps, edit))
+    }
+
+    /// Returns the schedule in which each step does what `change` returns for it and its index, if
+    /// anything. All steps keep their indices, and so their random choices.
+    #[must_use]
+    pub fn with_kinds(&self, change: impl Fn(usize, &Step) -> Option<StepKind>) -> Self {
+        let mut schedule = self.clone();
+        for (index, step) in schedule.steps.iter_mut().enumerate() {
+            if let Some(kind) = change(index, step) {
+                step.kind = kind;
+            }
+        }
+        schedule
     }
 
     /// Returns the schedule with a wait for `time` at the start of its sequence, if it has one.
@@ -176,6 +189,10 @@ impl Schedule {
             return Err(
                 "`track first-start` and `allow async-io` are only for real processes; use `rashomon test` with a database",
             );
+        }
+        let has_kind = |step: &Step| step.fault().and_then(Fault::message_kind).is_some();
+        if self.steps.iter().any(|step| step.awaits_log_line() || has_kind(step)) {
+            return Err("`drop`, `delay` and `rare-log-line` are only for Rust tests of a library");
         }
         if !self.has_directives() && !self.settings.lists_crash_points {
             return Ok(());

@@ -7,7 +7,7 @@ use super::when::{Then, When};
 use crate::language::fault::Fault;
 use crate::language::nodes::NodeSet;
 use crate::language::syntax::{Cursor, ParseError, display_short_time, display_time};
-use crate::language::wait::Wait;
+use crate::language::wait::{Event, Wait};
 
 /// One step of a schedule, which is written as one line.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -203,6 +203,11 @@ impl Step {
             StepKind::Wait(wait) => Some(wait),
             _ => None,
         }
+    }
+
+    /// Returns whether the step waits for a rare log line.
+    pub fn awaits_log_line(&self) -> bool {
+        self.wait().is_some_and(|wait| matches!(wait.event, Some(Event::RareLogLine(_))))
     }
 
     /// Returns the nodes that the step acts on or watches, apart from those of its fault.

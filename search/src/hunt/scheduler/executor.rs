@@ -29,7 +29,7 @@ pub struct EarlyEnd<'a> {
 }
 
 /// Executes the runs of a hunt.
-pub trait Executor {
+pub trait Executor: Sync {
     /// Executes `plan` on real processes. `review` can inspect the run's files and modify the
     /// record, and returns whether to keep the files even if the run is valid. Returns `None` if the
     /// run was interrupted.
@@ -46,6 +46,11 @@ pub trait Executor {
 
     /// Returns whether the user has asked to stop.
     fn is_stopped(&self) -> bool;
+
+    /// Returns the number of runs in virtual time that may be executed at once.
+    fn threads(&self) -> usize {
+        1
+    }
 
     /// Returns the parent directory of the run directories.
     fn directory(&self) -> &Path;

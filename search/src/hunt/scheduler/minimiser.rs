@@ -68,6 +68,8 @@ pub(super) struct Minimiser<'a, 'r> {
     measured: Vec<Measured>,
     /// One run directory for each other kind of violation that the reruns showed.
     others: Vec<(Signature, String)>,
+    /// The runs that were made before their turn, each with its schedule.
+    ahead: Vec<(Timeline, Entry)>,
 }
 
 impl<'a, 'r> Minimiser<'a, 'r> {
@@ -92,6 +94,7 @@ impl<'a, 'r> Minimiser<'a, 'r> {
             allowance,
             measured: Vec::new(),
             others: Vec::new(),
+            ahead: Vec::new(),
         }
     }
 
@@ -150,6 +153,33 @@ impl<'a, 'r> Minimiser<'a, 'r> {
         trial
     }
 
+    /// Returns the trial unless it is invalid. Dropping a step can invalidate a later one, such as killing
+    /// the node that the dropped step added.
+    fn valid_trial(&self, setup: &Setup, timeline: &Timeline) -> Option<Trial> {
+        let trial = self.trial(setup, timeline);
+        let (system, plan) = (self.runner.plan)(&trial).ok()?;
+        plan.validate(&*system).is_ok().then_some(trial)
+    }
+
+    /// Runs `timelines` at once, for [`rerun`](Self::rerun) to find their results.
+    fn run_ahead(&mut self, timelines: &[Timeline]) {
+        let with_trial = |timeline| Some((timeline, self.valid_trial(&self.setup, timeline)?));
+        let (timelines, trials): (Vec<&Timeline>, _) =
+            timelines.iter().filter_map(with_trial).unzip();
+        let entries = self.runner.run_ahead(trials, self.example.record.seed);
+        let finished = timelines.into_iter().zip(entries);
+        self.ahead
+            .extend(finished.filter_map(|(timeline, entry)| Some((timeline.clone(), entry?))));
+    }
+
+    /// Returns the run of `timeline` that was made ahead, if there is one, and counts its time.
+    fn take_run_ahead(&mut self, timeline: &Timeline) -> Option<Entry> {
+        let index = self.ahead.iter().position(|(other, _)| other == timeline)?;
+        let (_, entry) = self.ahead.remove(index);
+        self.runner.clock.advance(entry.record.seconds);
+        Some(entry)
+    }
+
     /// Keeps `setup` if `timeline` reproduces the finding with it in each of `runs` runs.
     fn try_setup(&mut self, setup: Setup, timeline: &Timeline, runs: u32) -> Option<bool> {
         for _ in 0..runs {
@@ -193,12 +223,7 @@ impl<'a, 'r> Minimiser<'a, 'r> {
         if is_late || runner.executor.is_stopped() {
             return None;
         }
-        // Dropping a step can invalidate a later one, such as killing the node that the dropped
-        // step added.
-        let trial = self.trial(setup, timeline);
-        if !(runner.plan)(&trial).is_ok_and(|(system, plan)| plan.validate(&*system).is_ok()) {
-            return Some(false);
-        }
+        let Some(trial) = self.valid_trial(setup, timeline) else { return Some(false) };
         let index = self.measured.iter().position(|it| it.timeline == *timeline);
         let measured = index.filter(|_| is_measuring).map(|index| &self.measured[index]);
         let needs_directory = is_measuring && measured.is_none_or(|it| it.run.is_none());
@@ -213,7 +238,9 @@ impl<'a, 'r> Minimiser<'a, 'r> {
         };
         let is_done: Option<&dyn Fn(&RunDir) -> bool> = (!is_complete).then_some(&is_done);
         let early_end = EarlyEnd { is_done, ..EarlyEnd::default() };
-        let Some(mut entry) = runner.run(trial, example.record.seed, early_end) else {
+        let entry = self.take_run_ahead(timeline);
+        let Some(mut entry) = entry.or_else(|| runner.run(trial, example.record.seed, early_end))
+        else {
             return is_seen.get().then_some(true);
         };
         (self.seconds, self.has_run) = (entry.record.seconds, true);
@@ -260,6 +287,26 @@ impl<'a, 'r> Minimiser<'a, 'r> {
 impl Attempts for Minimiser<'_, '_> {
     fn attempt(&mut self, timeline: &Timeline, phase: Phase) -> Option<bool> {
         self.rerun(&self.setup.clone(), timeline, phase)
+    }
+
+    /// Fast runs use all threads. Their results count in order, and only up to the first failure, so
+    /// the search is the same with any number of threads.
+    fn first_failing(&mut self, timelines: &[Timeline]) -> Option<Option<usize>> {
+        let threads = if self.has_fast_runs() { self.runner.executor.threads().max(1) } else { 1 };
+        for (number, batch) in timelines.chunks(threads).enumerate() {
+            if batch.len() > 1 && self.runner.clock.now() < self.deadlines[0] {
+                self.run_ahead(batch);
+            }
+            let results = batch.iter().map(|timeline| self.attempt(timeline, Phase::Search));
+            let last = results.enumerate().find(|(_, result)| *result != Some(false));
+            for (_, mut entry) in self.ahead.drain(..) {
+                self.runner.delete_directory(&mut entry.record);
+            }
+            if let Some((index, result)) = last {
+                return result.map(|_| Some(number * threads + index));
+            }
+        }
+        Some(None)
     }
 
     fn simplify(&mut self, change: Simplification, timeline: &Timeline, runs: u32) -> Option<bool> {

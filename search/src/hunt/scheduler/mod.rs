@@ -206,7 +206,7 @@ impl Hunter {
         executor: &dyn Executor,
         cell: &Cell,
         seed: u64,
-        log: &dyn Fn(&Entry),
+        log: &(dyn Fn(&Entry) + Sync),
     ) {
         while !self.try_start_job(seed) {
             if executor.is_stopped() || self.is_finished() {

@@ -1,8 +1,8 @@
 //! Tests of when a hunt's jobs start and end, with runs that take no time.
 
-use std::cell::RefCell;
 use std::path::Path;
 
+use parking_lot::Mutex;
 use rashomon_harness::judge::Judged;
 use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
@@ -19,7 +19,7 @@ use crate::triage::record::{Cell, Ending, Record};
 /// An executor whose runs never start. It records whether each was traced.
 #[derive(Default)]
 struct FailingExecutor {
-    traced: RefCell<Vec<bool>>,
+    traced: Mutex<Vec<bool>>,
     ordinary: Ordinary,
 }
 
@@ -31,7 +31,7 @@ impl Executor for FailingExecutor {
         _: EarlyEnd<'_>,
         _: &mut dyn FnMut(&RunDir, &Results, &mut Record) -> bool,
     ) -> Option<Record> {
-        self.traced.borrow_mut().push(is_traced(plan));
+        self.traced.lock().push(is_traced(plan));
         Some(Record::new(cell, plan.seed, Ending::Infrastructure, String::new(), String::new()))
     }
 
@@ -76,7 +76,7 @@ fn fail_while_searching(hunter: &Hunter) -> Vec<bool> {
         }
         hunter.run_and_minimise(&executor, &cell, seed, &|_| {});
     }
-    executor.traced.take()
+    executor.traced.into_inner()
 }
 
 const HOUR: Duration = Duration::from_secs(3_600);

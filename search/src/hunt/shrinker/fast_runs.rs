@@ -135,29 +135,37 @@ impl ScheduleShrinker<'_> {
 
     /// Tries repeating each of the `count` likeliest excerpts, until one has the violation.
     fn try_excerpts(&mut self, count: usize) -> Option<()> {
-        for cycle in excerpts(&self.steps, count) {
-            if self.try_cycle(cycle)? {
-                break;
-            }
-        }
-        Some(())
+        let repeated = |cycle: Vec<Step>| (self.repeating(&cycle, self.best.length), cycle);
+        let candidates = excerpts(&self.steps, count).into_iter().map(repeated).collect();
+        self.try_schedules(candidates).map(drop)
     }
 
     /// Tries removing each step alone, also a wait, until none can be removed.
     fn try_removing_single_steps(&mut self) -> Option<()> {
         self.candidates_left = CANDIDATES_MAX;
-        let mut index = 0;
+        let mut next = 0;
+        // The number of steps before `next` that were needed.
         let mut needed = 0;
         while needed < self.steps.len() {
-            index %= self.steps.len();
-            let before = self.steps.len();
-            let mut steps = self.steps.clone();
-            steps.remove(index);
-            if self.try_candidate(steps)? && self.steps.len() < before {
+            let count = self.steps.len();
+            let mut removed = Vec::new();
+            let mut candidates = Vec::new();
+            for offset in 0..(count - needed).min(CANDIDATES_MAX) {
+                let mut steps = self.steps.clone();
+                steps.remove((next + offset) % count);
+                // A run without faults has been tried first.
+                if steps.iter().any(|step| step.fault_kind().is_some()) {
+                    removed.push(offset);
+                    candidates.push((self.candidate(&steps), steps));
+                }
+            }
+            let Some(index) = self.try_schedules(candidates)? else { break };
+            next = (next + removed[index]) % count;
+            if self.steps.len() < count {
                 needed = 0;
             } else {
-                needed += 1;
-                index += 1;
+                needed += removed[index] + 1;
+                next += 1;
             }
         }
         Some(())

@@ -367,44 +367,64 @@ impl<'a> ScheduleShrinker<'a> {
         candidate.with_length(self.best.length.min(enough.next_multiple_of(100)))
     }
 
-    /// Runs `candidate`, which was built from `steps`, unless it was already tried or is longer than
-    /// the best. If the violation recurs, it becomes the new best schedule.
-    fn try_schedule(&mut self, mut candidate: Timeline, steps: Vec<Step>) -> Option<bool> {
-        if candidate != self.best {
+    /// Runs `candidate`, which was built from `steps`. See [`try_schedules`](Self::try_schedules).
+    fn try_schedule(&mut self, candidate: Timeline, steps: Vec<Step>) -> Option<bool> {
+        Some(self.try_schedules(vec![(candidate, steps)])?.is_some())
+    }
+
+    /// Runs the `candidates` in order, each with the steps that it was built from, except those that were
+    /// already tried or are longer than the best. The first with which the violation recurs becomes the
+    /// new best schedule. Returns its index.
+    fn try_schedules(
+        &mut self,
+        mut candidates: Vec<(Timeline, Vec<Step>)>,
+    ) -> Option<Option<usize>> {
+        let best = candidates.iter().position(|(candidate, _)| *candidate == self.best);
+        let (indices, mut runs): (Vec<usize>, Vec<Timeline>) =
+            self.runs_of(&candidates[..best.unwrap_or(candidates.len())]).into_iter().unzip();
+        let failing = self.attempts.first_failing(&runs)?;
+        let made = failing.map_or(runs.len(), |run| run + 1);
+        if self.new_seeds > 0 && made > 0 {
+            self.last_seed = runs[made - 1].schedule.seed;
+        }
+        for of_candidate in indices[..made].chunk_by(|one, next| one == next) {
+            self.candidates_left -= 1;
+            self.tried.push(candidates[of_candidate[0]].0.clone());
+        }
+        let Some(index) = failing.map(|run| indices[run]).or(best) else { return Some(None) };
+        let (candidate, steps) = candidates.swap_remove(index);
+        self.best = failing.map_or(candidate, |run| runs.swap_remove(run));
+        self.steps = match self.best.repeated_cycle() {
+            Some(cycle) => cycle.to_vec(),
+            None if self.best.has_sequence() => self.best.schedule.steps.clone(),
+            None => steps,
+        };
+        Some(Some(index))
+    }
+
+    /// Returns the runs that `candidates` get if none has the violation: each one's index, and its
+    /// schedule with each of its seeds.
+    fn runs_of(&self, candidates: &[(Timeline, Vec<Step>)]) -> Vec<(usize, Timeline)> {
+        let is_new = |(index, candidate): &(usize, &Timeline)| {
             // Crash points that are spaced need waits to become a sequence.
             let is_longer = candidate.written_steps() > self.best.written_steps()
                 && self.best.schedule.settings.spacing.is_none();
-            if is_longer || self.tried.contains(&candidate) || self.candidates_left == 0 {
-                return Some(false);
-            }
-            self.candidates_left -= 1;
-            self.tried.push(candidate.clone());
-            if !self.find_failing_seed(&mut candidate)? {
-                return Some(false);
-            }
-        }
-        self.steps = match candidate.repeated_cycle() {
-            Some(cycle) => cycle.to_vec(),
-            None if candidate.has_sequence() => candidate.schedule.steps.clone(),
-            None => steps,
+            let mut earlier = self.tried.iter().chain(candidates[..*index].iter().map(|it| &it.0));
+            !is_longer && earlier.all(|tried| tried != *candidate)
         };
-        self.best = candidate;
-        Some(true)
-    }
-
-    /// Runs `candidate` with each of its seeds until the violation recurs, and leaves that seed in it.
-    fn find_failing_seed(&mut self, candidate: &mut Timeline) -> Option<bool> {
-        if self.new_seeds == 0 {
-            return self.attempts.attempt(candidate, Phase::Search);
-        }
-        for _ in 0..self.new_seeds {
-            self.last_seed = self.last_seed.wrapping_add(1) % SEEDS_END;
-            candidate.schedule.seed = self.last_seed;
-            if self.attempts.attempt(candidate, Phase::Search)? {
-                return Some(true);
+        let timelines = candidates.iter().map(|(candidate, _)| candidate).enumerate();
+        let mut runs = Vec::new();
+        let mut seed = self.last_seed;
+        for (index, candidate) in timelines.filter(is_new).take(self.candidates_left) {
+            if self.new_seeds == 0 {
+                runs.push((index, candidate.clone()));
+            }
+            for _ in 0..self.new_seeds {
+                seed = seed.wrapping_add(1) % SEEDS_END;
+                runs.push((index, candidate.clone().edited(|schedule| schedule.seed = seed)));
             }
         }
-        Some(false)
+        runs
     }
 }
 

@@ -8,6 +8,8 @@
 //! Tuning for hunts must therefore leave the walks in `simulated` as they are, including every
 //! random number that they consume. The tests in `tests/suite/compat/digests.rs` check that.
 
+mod aimed;
+pub mod library;
 pub mod simulated;
 mod style;
 
@@ -289,7 +291,13 @@ impl<'a> Walk<'a> {
                 step.lasts = Some(Duration::from_millis(time));
             }
             StepKind::Fault(Fault::Link(fault, links)) => {
-                (*fault, *links) = (self.vary_link_fault(*fault), self.choose_links(nodes.clone()));
+                *fault = self.vary_link_fault(*fault);
+                *links = match fault.message_kind() {
+                    Some(_) if self.rng.random_ratio(1, 3) => {
+                        Partition::both(Pick::Everyone, Pick::Everyone)
+                    }
+                    _ => self.choose_links(nodes.clone()),
+                };
             }
             StepKind::Fault(Fault::Node(fault, own)) => {
                 (*fault, *own) = (self.vary_node_fault(*fault), nodes.clone());
@@ -316,6 +324,10 @@ impl<'a> Walk<'a> {
     fn vary_link_fault(&mut self, fault: LinkFault) -> LinkFault {
         match fault {
             LinkFault::Slow(_) => LinkFault::Slow(self.random_duration(self.target.election_time)),
+            LinkFault::Delay(kind, _) => {
+                let time = self.random_time(5, self.target.election_time);
+                LinkFault::Delay(kind, Duration::from_millis(time))
+            }
             LinkFault::Lose(_) => LinkFault::Lose(self.random_percent(5, 80)),
             LinkFault::Limit(rate) => {
                 let bytes = round(log_uniform(1_000..=1_000_000, self.rng)) as u32;

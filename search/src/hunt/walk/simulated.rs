@@ -11,9 +11,7 @@ use rand_chacha::ChaCha8Rng;
 use rashomon_harness::internal::system::variation::log_uniform;
 use rashomon_harness::system::Profile;
 use rashomon_nemesis::internal::language::fault::Fault;
-use rashomon_nemesis::internal::language::nodes::Pick;
 use rashomon_nemesis::internal::language::schedule::step::Step;
-use rashomon_nemesis::internal::language::schedule::step::StepKind;
 use rashomon_nemesis::internal::language::wait::Event;
 use rashomon_nemesis::{FaultKind, FaultKinds, LinkFault, NodeFault, Shutdown};
 
@@ -21,7 +19,6 @@ use super::{Walk, takes_out_of_service};
 use crate::hunt::generate::round;
 use crate::hunt::search_space::store_config::StoreConfig;
 use crate::hunt::timeline::step;
-use crate::hunt::timeline::step::StepExt;
 use crate::hunt::timeline::step::millis;
 
 /// The range of the least time that one walk takes.
@@ -30,18 +27,6 @@ const WALK_LENGTHS: RangeInclusive<u64> = 200..=1_500;
 const REST: u64 = 250;
 /// The lower limit on the number of those writes.
 const REST_WRITES_MIN: u64 = 3;
-/// The probability that a healing step first waits for the majority to serve.
-const HOLD_CHANCE: f64 = 0.5;
-/// The probability that a library's run has membership changes, and that it has each other admin action.
-/// They suspend the check that a majority serves, so some runs must go without them.
-const ACTION_CHANCE: f64 = 0.5;
-/// The number of times that such a run offers each action, so that it is about as frequent as an outage.
-const ACTION_WEIGHT: usize = 3;
-/// The probability that a library's run has short faults. The time to allow for an election is an upper
-/// limit, and most are over much sooner.
-const HASTE_CHANCE: f64 = 0.5;
-/// The factor by which its faults are then shorter.
-const HASTE: u32 = 5;
 
 /// The simulated run that walks are generated for.
 #[derive(Debug)]
@@ -69,7 +54,12 @@ impl SimulatedRun<'_> {
     }
 
     /// Returns a sequence of walks, which choose from the `offered` kinds of step.
-    fn walks_of(&self, target: &StoreConfig, offered: &[Step], rng: &mut ChaCha8Rng) -> Vec<Step> {
+    pub(super) fn walks_of(
+        &self,
+        target: &StoreConfig,
+        offered: &[Step],
+        rng: &mut ChaCha8Rng,
+    ) -> Vec<Step> {
         let time_limit = millis(self.time_limit).max(1);
         let write_rate = (self.writes * 1_000 / time_limit).max(1);
         // A walk expects about half of the operations to be writes.
@@ -95,38 +85,8 @@ impl SimulatedRun<'_> {
         steps
     }
 
-    /// Like [`Self::walks`], for a Rust library with these `admin_actions`. Some faults last until a
-    /// healthy majority has served or missed its deadline.
-    pub fn library_walks(&self, admin_actions: Vec<String>, rng: &mut ChaCha8Rng) -> Vec<Step> {
-        let haste = if rng.random_bool(HASTE_CHANCE) { HASTE } else { 1 };
-        let target = StoreConfig::of_profile(self.profile, self.nodes, self.election_time / haste);
-        let (mut changes, mut offered): (Vec<Step>, Vec<Step>) =
-            self.offered_kinds(&target, rng).into_iter().partition(StepExt::is_reconfiguration);
-        // A store can transfer its leadership without changing its members.
-        let transfer = target.step("transfer");
-        changes.retain(|step| Some(step) != transfer);
-        let own = admin_actions
-            .into_iter()
-            .map(|action| vec![Step::then(StepKind::Admin { action, nodes: Pick::Leader.into() })]);
-        let transfers = transfer.cloned().into_iter().collect();
-        for actions in [changes, transfers].into_iter().chain(own) {
-            if rng.random_bool(ACTION_CHANCE) {
-                offered.extend(vec![actions; ACTION_WEIGHT].concat());
-            }
-        }
-        let mut steps = Vec::new();
-        for step in self.walks_of(&target, &offered, rng) {
-            let heals = matches!(step.kind, StepKind::Heal { .. });
-            if heals && rng.random_bool(HOLD_CHANCE) {
-                steps.push(step::wait(Some(Event::Majority), millis(self.time_limit).max(1)));
-            }
-            steps.push(step);
-        }
-        steps
-    }
-
     /// Returns the kinds of step that the run's walks choose from.
-    fn offered_kinds(&self, target: &StoreConfig, rng: &mut ChaCha8Rng) -> Vec<Step> {
+    pub(super) fn offered_kinds(&self, target: &StoreConfig, rng: &mut ChaCha8Rng) -> Vec<Step> {
         let possible = target.steps.iter().filter(|step| step.fault().is_some_and(is_scheduled));
         let is_wanted = |step: &&Step| {
             step.fault().and_then(FaultKind::of).is_some_and(|kind| self.kinds.0.contains(&kind))
@@ -171,64 +131,5 @@ fn add_outage_if_missing<'a>(
     if !kinds.iter().any(takes_out_of_service) {
         let outages = Vec::from_iter(candidates.filter(|step| takes_out_of_service(step)));
         kinds.extend(outages.choose(rng).copied().cloned());
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::collections::BTreeSet;
-
-    use rand::SeedableRng;
-    use rashomon_checker::verdict::Guarantees;
-    use rashomon_nemesis::{FaultKind, FaultKinds};
-
-    use super::*;
-    use crate::hunt::timeline::step::StepExt;
-
-    /// Returns the actions in the walk of each seed.
-    fn actions(
-        changes_members: bool,
-        hands_over: bool,
-        own: &[&str],
-    ) -> BTreeSet<BTreeSet<String>> {
-        let mut faults = FaultKinds([FaultKind::Kill].into());
-        faults.0.extend(changes_members.then_some(FaultKind::Membership));
-        let profile = Profile {
-            name: "library".into(),
-            functions: &["read", "write"],
-            faults,
-            guarantees: Guarantees::linearizable(),
-            has_leader: true,
-            changes_members,
-            hands_over,
-            retries_safe: false,
-            survives_disk_loss: false,
-            trusts_clocks: false,
-        };
-        let run = SimulatedRun {
-            profile: &profile,
-            nodes: 3,
-            kinds: &profile.faults,
-            election_time: Duration::from_millis(300),
-            writes: 1_500,
-            time_limit: Duration::from_secs(15),
-        };
-        let of_seed = |seed| {
-            let own = own.iter().map(ToString::to_string).collect();
-            let steps = run.library_walks(own, &mut ChaCha8Rng::seed_from_u64(seed));
-            steps.iter().filter_map(StepExt::fault_kind).filter(|kind| kind != "kill").collect()
-        };
-        (1..=60).map(of_seed).collect()
-    }
-
-    #[test]
-    fn the_seeds_of_a_library_have_every_combination_of_its_actions_and_no_others() {
-        let only = |kind: &str| [BTreeSet::new(), [kind.to_owned()].into()].into();
-        assert_eq!(actions(false, false, &[]), [BTreeSet::new()].into());
-        assert_eq!(actions(false, true, &[]), only("transfer"));
-        assert_eq!(actions(false, false, &["compact"]), only("admin compact"));
-        let members = BTreeSet::from(["add", "remove", "retire"].map(str::to_owned));
-        assert_eq!(actions(true, false, &[]), [BTreeSet::new(), members].into());
-        assert_eq!(actions(true, true, &["compact"]).len(), 8);
     }
 }

@@ -137,6 +137,8 @@ impl DegradedLink {
             LinkFault::Reset => self.reset_pending = true,
             LinkFault::HalfOpen => self.half_open_until = now.saturating_add(HALF_OPEN_TIMEOUT),
             LinkFault::Cut | LinkFault::Hold => {}
+            // No scenario has these faults; see `Schedule::check_simulated`.
+            LinkFault::Drop(_) | LinkFault::Delay(..) => {}
         }
     }
 

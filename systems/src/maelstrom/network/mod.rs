@@ -202,6 +202,8 @@ impl LinkFaults {
             // The simulated network has no connections, so a fault that would break a connection
             // drops one message instead.
             LinkFault::Reset | LinkFault::HalfOpen => self.drops_next = true,
+            // A plan with these faults is refused.
+            LinkFault::Drop(_) | LinkFault::Delay(..) => {}
         }
     }
 

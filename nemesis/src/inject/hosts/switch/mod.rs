@@ -171,6 +171,10 @@ impl Switch {
                 }
                 Ok(())
             }
+            LinkFault::Drop(_) | LinkFault::Delay(..) => Err(HostsError::Failed {
+                command: link_fault.verb().into(),
+                said: "packets have no kind of message".into(),
+            }),
         }
     }
 

@@ -1,6 +1,7 @@
 //! Executes the runs and reruns of a hunt, and adds them to its log.
 
 use std::fs;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,10 +23,12 @@ use crate::hunt::search_space::Choices;
 use crate::hunt::state::{Entry, Hunt};
 use crate::hunt::timeline::Timeline;
 use crate::hunt::trial::Trial;
+use crate::pool;
 use crate::triage::record::{Cell, Ending, Record};
 
 /// Returns the store and the plan for a trial.
-pub(super) type Planner<'a> = dyn Fn(&Trial) -> Result<(Arc<dyn System>, Plan), Unsuitable> + 'a;
+pub(super) type Planner<'a> =
+    dyn Fn(&Trial) -> Result<(Arc<dyn System>, Plan), Unsuitable> + Sync + 'a;
 
 /// Everything that is needed to execute a trial.
 pub(super) struct TrialRunner<'a> {
@@ -35,7 +38,7 @@ pub(super) struct TrialRunner<'a> {
     pub(super) choices: &'a Choices,
     pub(super) plan: Box<Planner<'a>>,
     /// Appends an entry to the hunt's log.
-    pub(super) log: &'a dyn Fn(&Entry),
+    pub(super) log: &'a (dyn Fn(&Entry) + Sync),
     /// Whether violations that the store documents, or that a fault excuses, are waived.
     pub(super) has_excuses: bool,
     /// The hunt's elapsed time in seconds when `clock` started.
@@ -55,6 +58,23 @@ impl TrialRunner<'_> {
     /// interrupted.
     pub(super) fn run(&self, trial: Trial, seed: u64, early_end: EarlyEnd<'_>) -> Option<Entry> {
         self.run_and_learn(trial, seed, early_end, &|_| {})
+    }
+
+    /// Executes all `trials` at once in virtual time, and returns their entries without logging them. The
+    /// clock does not count them, so that a search can drop those which it turns out not to need.
+    pub(super) fn run_ahead(&self, trials: Vec<Trial>, seed: u64) -> Vec<Option<Entry>> {
+        let run = |trial: Trial| {
+            let clock = Clock::of_work();
+            let plan = Box::new(|trial: &Trial| (self.plan)(trial));
+            TrialRunner { clock: &clock, plan, ..*self }.run(trial, seed, EarlyEnd::default())
+        };
+        let mut entries = Vec::new();
+        let collect = |entry| {
+            entries.push(entry);
+            ControlFlow::<()>::Continue(())
+        };
+        let _ = pool::ordered(trials.len(), trials.into_iter(), || false, run, collect);
+        entries
     }
 
     /// Like [`run`](Self::run), but passes the system to `learn` if its run fails.
@@ -120,7 +140,9 @@ impl TrialRunner<'_> {
                 outcome.excuse_damage(&trial.timeline, system, record);
             }
             outcome.late = late_steps(trial, results, directory);
-            outcome.add_logs(directory, record, self.executor.ordinary());
+            // A run in virtual time must not depend on those that are made beside it.
+            let own = self.clock.counts_work().then(|| self.executor.ordinary().snapshot());
+            outcome.add_logs(directory, record, own.as_ref().unwrap_or(self.executor.ordinary()));
             // Only runs traced for crash points have this file.
             let file = fs::read(directory.crash_points()).unwrap_or_default();
             *seen = serde_json::from_slice(&file).unwrap_or_default();

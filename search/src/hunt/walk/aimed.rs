@@ -1,0 +1,227 @@
+//! Faults that are aimed at one kind of change, which a run repeats all the time. Times are in milliseconds.
+//!
+//! Some bugs need a node to be lost within milliseconds of a step of the protocol. Each cycle therefore
+//! starts a change, and cuts a node off at the next rare log line. The cut may begin with partial loss, so
+//! that only some peers learn of the step, and may move to other nodes without a healed interval. The last
+//! cut of a cycle lasts until the others have served.
+
+use std::time::Duration;
+
+use rand::RngExt;
+use rand::seq::IndexedRandom;
+use rand_chacha::ChaCha8Rng;
+use rashomon_harness::internal::system::variation::log_uniform;
+use rashomon_nemesis::internal::language::fault::{Fault, Partition};
+use rashomon_nemesis::internal::language::nodes::{Cluster, NodeSet, Pick};
+use rashomon_nemesis::internal::language::role::Role;
+use rashomon_nemesis::internal::language::schedule::step::{Step, StepKind};
+use rashomon_nemesis::internal::language::wait::Event;
+use rashomon_nemesis::{LinkFault, MessageKind, Percent};
+
+use super::simulated::SimulatedRun;
+use crate::hunt::generate::round;
+use crate::hunt::timeline::step::{self, millis};
+
+/// A lower estimate of the mean time of a cycle.
+const CYCLE_TIME: u64 = 120;
+/// The probability that a run disturbs its changes by faults on one kind of message, instead of by cuts.
+const KINDS_CHANCE: f64 = 0.3;
+/// The probability that a cut begins with partial loss.
+const LOSSY_CHANCE: f64 = 0.5;
+/// The probability that a cut moves to another node.
+const MOVE_CHANCE: f64 = 0.5;
+/// The probability that a removed node keeps running. Each such node slows the rest of the run down.
+const FORGOTTEN_CHANCE: f64 = 0.15;
+/// The number of members from which the next change is a removal.
+const MEMBERS_MAX: u16 = 5;
+/// A cut lasts for this many elections if no write succeeds, and at least for [`HOLD_MIN`]. That exceeds
+/// the usual deadline of a majority.
+const HOLD_ELECTIONS: u64 = 12;
+const HOLD_MIN: u64 = 12_000;
+/// The time to allow for an election is an upper limit. Other faults last up to one part in this many.
+const HASTE: u64 = 5;
+/// The longest time from the start of a change to its cut.
+const CHANGE_TIME: u64 = 40;
+
+/// What the cycles of a run start.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Change {
+    /// An addition or a removal.
+    Members,
+    /// A transfer of the leadership.
+    Leader,
+    /// One of the store's own actions.
+    Action(Step),
+}
+
+pub(super) struct AimedFaults<'a> {
+    change: Option<Change>,
+    has_leader: bool,
+    election_time: u64,
+    time_limit: u64,
+    /// The longest wait for a write during a cut.
+    hold: u64,
+    /// The number of members, if every change succeeds.
+    members: u16,
+    steps: Vec<Step>,
+    rng: &'a mut ChaCha8Rng,
+}
+
+impl<'a> AimedFaults<'a> {
+    /// Prepares the faults of `run`. Without a `change`, they are aimed at elections and at nodes that
+    /// catch up.
+    pub(super) fn new(
+        run: &SimulatedRun<'_>,
+        change: Option<Change>,
+        survives_minority: bool,
+        rng: &'a mut ChaCha8Rng,
+    ) -> Self {
+        let election_time = millis(run.election_time).max(1);
+        // A store that needs the node would otherwise spend its run in the first cut.
+        let must_serve = survives_minority && run.nodes > 2;
+        let hold =
+            if must_serve { HOLD_MIN.max(HOLD_ELECTIONS * election_time) } else { election_time };
+        AimedFaults {
+            change,
+            has_leader: run.profile.has_leader,
+            election_time,
+            time_limit: millis(run.time_limit).max(1),
+            hold,
+            members: run.nodes,
+            steps: Vec::new(),
+            rng,
+        }
+    }
+
+    /// Returns enough cycles for the whole run.
+    pub(super) fn steps(mut self) -> Vec<Step> {
+        let acts_on_kinds = self.rng.random_bool(KINDS_CHANCE);
+        for cycle in 0..self.time_limit.div_ceil(CYCLE_TIME) {
+            // Even the shortest run must have time left for a fault.
+            let patience = (2 * self.election_time).min(self.time_limit * 4 / 5);
+            self.wait_for(Event::Writes(2), patience);
+            // A store may send no message of its own, and then only a cut takes effect.
+            if acts_on_kinds && cycle % 4 != 0 {
+                self.change_among_faults_on_kinds();
+            } else {
+                self.change_and_cut();
+            }
+            self.push(Fault::Heal);
+            if self.change == Some(Change::Members) {
+                self.wait_for(Event::Membership, 2 * self.election_time);
+            }
+        }
+        self.steps
+    }
+
+    fn change_and_cut(&mut self) {
+        self.start_change();
+        let mut target = self.wait_for_log_line(CHANGE_TIME);
+        loop {
+            self.cut(target);
+            if !self.rng.random_bool(MOVE_CHANCE) {
+                return self.wait_for(Event::Writes(1), self.hold);
+            }
+            match self.rng.random_range(0..3) {
+                0 if self.has_leader && target == Pick::Leader => {
+                    self.wait_for(Event::Election, self.election_time);
+                }
+                0 | 1 => self.wait_for(Event::Writes(1), self.hold),
+                _ => {}
+            }
+            if self.rng.random_bool(0.25) {
+                self.start_change();
+            }
+            target = self.wait_for_log_line(self.election_time / HASTE);
+            self.push(Fault::Heal);
+        }
+    }
+
+    fn change_among_faults_on_kinds(&mut self) {
+        for _ in 0..self.rng.random_range(1..=4) {
+            let delay = Duration::from_millis(self.time_up_to(self.election_time / 2));
+            let any = MessageKind::Any;
+            let fault =
+                if self.rng.random() { LinkFault::Drop(any) } else { LinkFault::Delay(any, delay) };
+            let node = self.any_node();
+            let links = match self.rng.random_range(0..3) {
+                0 => Partition::one_way(node, Pick::Rest),
+                1 => Partition::one_way(Pick::Rest, node),
+                _ => Partition::both(Pick::Everyone, Pick::Everyone),
+            };
+            self.push(Fault::Link(fault, links));
+            if self.rng.random() {
+                self.start_change();
+            }
+            let time = self.time_up_to(self.election_time / HASTE);
+            self.steps.push(step::wait(None, time));
+        }
+    }
+
+    fn start_change(&mut self) {
+        match self.change.clone() {
+            Some(Change::Members) => self.change_members(),
+            Some(Change::Leader) => self.push(Fault::Transfer(Role::Follower.into())),
+            Some(Change::Action(mut step)) => {
+                if let StepKind::Admin { nodes, .. } = &mut step.kind {
+                    *nodes = self.any_node().into();
+                }
+                self.steps.push(step);
+            }
+            None => {}
+        }
+    }
+
+    fn change_members(&mut self) {
+        let can_shrink = usize::from(self.members) > Cluster::MIN_MEMBERS;
+        if !can_shrink || self.members < MEMBERS_MAX && self.rng.random_bool(0.4) {
+            self.members += 1;
+            return self.push(Fault::Add(None));
+        }
+        self.members -= 1;
+        let node = NodeSet::from(self.any_node());
+        let is_forgotten = self.rng.random_bool(FORGOTTEN_CHANCE);
+        self.push(if is_forgotten { Fault::Remove(node) } else { Fault::Retire(node) });
+    }
+
+    /// Waits for a rare log line, for a random time of up to `longest`. Returns the node to cut off then,
+    /// which is often the one that has logged.
+    fn wait_for_log_line(&mut self, longest: u64) -> Pick {
+        let target = self.any_node();
+        let watched =
+            if target == Pick::Leader && self.rng.random() { target } else { Pick::Everyone };
+        let time = self.time_up_to(longest);
+        self.wait_for(Event::RareLogLine(watched.into()), time);
+        target
+    }
+
+    fn cut(&mut self, mut node: Pick) {
+        if self.rng.random_bool(LOSSY_CHANCE) {
+            let half = Percent::new(50).expect("50 is a percentage");
+            self.push(Fault::Link(LinkFault::Lose(half), Partition::both(node, Pick::Rest)));
+            let time = round(log_uniform(2..=100, self.rng));
+            self.steps.push(step::wait(None, time));
+            node = Role::Victim.into();
+        }
+        self.push(Fault::cut(Partition::both(node, Pick::Rest)));
+    }
+
+    /// Returns the leader, or else any one node.
+    fn any_node(&mut self) -> Pick {
+        let picks = [Pick::Leader, Pick::Leader, Pick::Random(1), Role::Follower.into()];
+        picks.choose(self.rng).copied().filter(|_| self.has_leader).unwrap_or(Pick::Random(1))
+    }
+
+    fn time_up_to(&mut self, longest: u64) -> u64 {
+        let longest = longest.max(1);
+        round(log_uniform(longest.div_ceil(40)..=longest, self.rng))
+    }
+
+    fn wait_for(&mut self, event: Event, deadline: u64) {
+        self.steps.push(step::wait(Some(event), deadline));
+    }
+
+    fn push(&mut self, fault: Fault) {
+        self.steps.push(Step::then(fault));
+    }
+}
