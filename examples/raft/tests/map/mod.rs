@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use rashomon::prelude::{Attempt, Operation, Value};
 
-#[derive(Clone, Default)]
+#[derive(Clone, Debug, Default, Hash)]
 pub struct Map(pub BTreeMap<String, i64>);
 
 impl Map {

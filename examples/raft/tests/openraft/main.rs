@@ -21,7 +21,7 @@ rashomon::virtual_std!();
 
 #[test]
 fn is_linearizable() {
-    Test::<Store>::new().simulated().seeds(1..=100).run();
+    Test::<Store>::new().simulated().run();
 }
 
 struct Store {
@@ -36,8 +36,8 @@ impl Embedded for Store {
     const RETRIES_SAFE: bool = true;
 
     async fn start(setup: Setup) -> Result<Self, StartError> {
-        let log = Log(setup.disk("log"));
-        let state = StateMachine::recover(setup.disk("snapshot"));
+        let log = Log(setup.buffered_disk("log"));
+        let state = StateMachine::recover(setup.disk("snapshot"), setup.applied_log());
         let link = Link { network: setup.network(), to: setup.node };
         let config = Arc::new(storage::config());
         let raft = Raft::new(setup.node.0, config, link, log, state.clone()).await?;
@@ -115,7 +115,7 @@ impl RaftNetworkV2<Types> for Link {
         _: RPCOption,
     ) -> Rpc<AppendResult<Types>> {
         let append = async |peer: Arc<Store>| peer.raft.append_entries(request).await;
-        Ok(flatten(self.network.call(self.to, append).await)?)
+        Ok(flatten(self.network.kind("append").call(self.to, append).await)?)
     }
 
     async fn vote(
@@ -123,7 +123,8 @@ impl RaftNetworkV2<Types> for Link {
         request: VoteRequest<Types>,
         _: RPCOption,
     ) -> Rpc<VoteResponse<Types>> {
-        Ok(flatten(self.network.call(self.to, async |peer| peer.raft.vote(request).await).await)?)
+        let vote = async |peer: Arc<Store>| peer.raft.vote(request).await;
+        Ok(flatten(self.network.kind("vote").call(self.to, vote).await)?)
     }
 
     async fn full_snapshot(
@@ -135,7 +136,7 @@ impl RaftNetworkV2<Types> for Link {
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
         let install =
             async move |peer: Arc<Store>| peer.raft.install_full_snapshot(vote, snapshot).await;
-        Ok(flatten(self.network.call(self.to, install).await)?)
+        Ok(flatten(self.network.kind("snapshot").call(self.to, install).await)?)
     }
 
     async fn transfer_leader(
@@ -144,7 +145,7 @@ impl RaftNetworkV2<Types> for Link {
         _: RPCOption,
     ) -> Rpc<TransferLeaderResponse<Types>> {
         let transfer = async |peer: Arc<Store>| peer.raft.handle_transfer_leader(request).await;
-        Ok(flatten(self.network.call(self.to, transfer).await)?)
+        Ok(flatten(self.network.kind("transfer").call(self.to, transfer).await)?)
     }
 }
 

@@ -1,4 +1,4 @@
-//! The log and the state machine. The log and the latest snapshot survive crashes.
+//! The log and the state machine. The latest snapshot survives crashes, and the log as far as it is synced.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -14,7 +14,7 @@ use openraft::type_config::alias::{
 use openraft::{
     Config, EntryPayload, LogState, RaftLogReader, RaftSnapshotBuilder, SnapshotPolicy,
 };
-use rashomon::prelude::{Attempt, Operation};
+use rashomon::prelude::{AppliedLog, Attempt, BufferedDisk, Operation};
 
 use crate::sessions::{Command, Data};
 
@@ -26,7 +26,7 @@ pub fn config() -> Config {
     Config { snapshot_policy, max_in_snapshot_log_to_keep: 10, ..Config::default() }
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct LogData {
     vote: Option<VoteOf<Types>>,
     entries: BTreeMap<u64, EntryOf<Types>>,
@@ -34,18 +34,18 @@ pub struct LogData {
 }
 
 #[derive(Clone)]
-pub struct Log(pub Arc<Mutex<LogData>>);
+pub struct Log(pub BufferedDisk<LogData>);
 
 impl RaftLogReader<Types> for Log {
     async fn try_get_log_entries<R: RangeBounds<u64> + Debug>(
         &mut self,
         range: R,
     ) -> io::Result<Vec<EntryOf<Types>>> {
-        Ok(self.0.lock().unwrap().entries.range(range).map(|(_, entry)| entry.clone()).collect())
+        Ok(self.0.read(|log| log.entries.range(range).map(|(_, entry)| entry.clone()).collect()))
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<VoteOf<Types>>> {
-        Ok(self.0.lock().unwrap().vote)
+        Ok(self.0.read(|log| log.vote))
     }
 }
 
@@ -53,9 +53,10 @@ impl RaftLogStorage<Types> for Log {
     type LogReader = Log;
 
     async fn get_log_state(&mut self) -> io::Result<LogState<Types>> {
-        let log = self.0.lock().unwrap();
-        let last = log.entries.values().next_back().map(|entry| entry.log_id);
-        Ok(LogState { last_purged_log_id: log.last_purged, last_log_id: last.or(log.last_purged) })
+        Ok(self.0.read(|log| {
+            let last = log.entries.values().next_back().map(|entry| entry.log_id);
+            LogState { last_purged_log_id: log.last_purged, last_log_id: last.or(log.last_purged) }
+        }))
     }
 
     async fn get_log_reader(&mut self) -> Log {
@@ -63,7 +64,9 @@ impl RaftLogStorage<Types> for Log {
     }
 
     async fn save_vote(&mut self, vote: &VoteOf<Types>) -> io::Result<()> {
-        self.0.lock().unwrap().vote = Some(*vote);
+        let vote = Some(*vote);
+        self.0.write(move |log| log.vote = vote);
+        self.0.sync().await;
         Ok(())
     }
 
@@ -72,21 +75,30 @@ impl RaftLogStorage<Types> for Log {
         entries: I,
         flushed: IOFlushed<Types>,
     ) -> io::Result<()> {
-        let indexed = entries.into_iter().map(|entry| (entry.log_id.index, entry));
-        self.0.lock().unwrap().entries.extend(indexed);
-        flushed.io_completed(Ok(()));
+        let indexed: Vec<_> =
+            entries.into_iter().map(|entry| (entry.log_id.index, entry)).collect();
+        self.0.write(move |log| log.entries.extend(indexed));
+        // Raft goes on meanwhile, and counts the entries as stored only after the callback.
+        let sync = self.0.sync();
+        tokio::spawn(async move {
+            sync.await;
+            flushed.io_completed(Ok(()));
+        });
         Ok(())
     }
 
     async fn truncate_after(&mut self, last: Option<LogIdOf<Types>>) -> io::Result<()> {
-        self.0.lock().unwrap().entries.split_off(&last.map_or(0, |last| last.index + 1));
+        self.0.write(move |log| log.entries.split_off(&last.map_or(0, |last| last.index + 1)));
+        self.0.sync().await;
         Ok(())
     }
 
     async fn purge(&mut self, last: LogIdOf<Types>) -> io::Result<()> {
-        let mut log = self.0.lock().unwrap();
-        log.entries = log.entries.split_off(&(last.index + 1));
-        log.last_purged = Some(last);
+        self.0.write(move |log| {
+            log.entries = log.entries.split_off(&(last.index + 1));
+            log.last_purged = Some(last);
+        });
+        self.0.sync().await;
         Ok(())
     }
 }
@@ -108,12 +120,13 @@ impl State {
 pub struct StateMachine {
     current: Arc<Mutex<State>>,
     snapshot: Arc<Mutex<Option<State>>>,
+    applied: AppliedLog,
 }
 
 impl StateMachine {
-    pub fn recover(snapshot: Arc<Mutex<Option<State>>>) -> Self {
+    pub fn recover(snapshot: Arc<Mutex<Option<State>>>, applied: AppliedLog) -> Self {
         let current = snapshot.lock().unwrap().clone().unwrap_or_default();
-        StateMachine { current: Arc::new(Mutex::new(current)), snapshot }
+        StateMachine { current: Arc::new(Mutex::new(current)), snapshot, applied }
     }
 
     pub fn applied(&self) -> Option<u64> {
@@ -153,6 +166,7 @@ impl RaftStateMachine<Types> for StateMachine {
         while let Some((entry, responder)) = entries.next().await.transpose()? {
             let mut state = self.current.lock().unwrap();
             state.meta.last_log_id = Some(entry.log_id);
+            let text = entry.to_string();
             let mut outcome = Attempt::Refused("not an operation".into());
             match entry.payload {
                 EntryPayload::Blank => {}
@@ -162,6 +176,7 @@ impl RaftStateMachine<Types> for StateMachine {
                         StoredMembershipOf::<Types>::new(Some(entry.log_id), members);
                 }
             }
+            self.applied.record(entry.log_id.index, (text, &state.data.map));
             if let Some(responder) = responder {
                 responder.send(outcome);
             }

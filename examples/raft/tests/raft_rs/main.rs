@@ -7,16 +7,20 @@ mod storage;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use raft::eraftpb::{ConfChange, ConfChangeType, Message};
+use protobuf::ProtobufEnum;
+use raft::eraftpb::{ConfChange, ConfChangeType, Message, MessageType};
 use raft::{Config, RawNode, StateRole};
 use rashomon::prelude::*;
+use slog::Drain;
 use storage::{Disk, StateMachine};
 
 rashomon::virtual_std!();
 
 #[test]
 fn is_linearizable() {
-    Test::<Store>::new().simulated().seeds(1..=100).run();
+    // This passes the library's log lines from `slog` on to the nodes' logs.
+    let _ = tracing_log::LogTracer::init();
+    Test::<Store>::new().simulated().run();
 }
 
 #[derive(Clone)]
@@ -31,16 +35,40 @@ impl Store {
         let (raft, machine) = &mut *self.state.lock().unwrap();
         let result = change(raft, machine);
         while raft.has_ready() {
-            for message in storage::handle_ready(raft, machine) {
-                let to = Node(message.to as u16);
-                self.network.send(to, move |peer| peer.receive(message));
-            }
+            self.handle_ready(raft, machine);
         }
         result
     }
 
-    fn receive(&self, message: Message) -> raft::Result<()> {
-        self.step(|raft, _| raft.step(message))
+    fn handle_ready(&self, raft: &mut RawNode<Disk>, machine: &mut StateMachine) {
+        let mut ready = raft.ready();
+        self.send(ready.take_messages());
+        let (number, promises) = (ready.number(), ready.take_persisted_messages());
+        storage::handle_ready(raft, machine, ready);
+        // A vote or an acknowledgement must wait for the disk.
+        let (store, sync) = (self.clone(), raft.store().sync());
+        tokio::spawn(async move {
+            sync.await;
+            store.send(promises);
+            store.step(|raft, machine| storage::handle_synced(raft, machine, number));
+        });
+    }
+
+    fn send(&self, messages: Vec<Message>) {
+        for message in messages {
+            let network = self.network.kind(message.msg_type.descriptor().name());
+            network.send(Node(message.to as u16), move |peer| peer.receive(message));
+        }
+    }
+
+    fn receive(&self, mut message: Message) -> raft::Result<()> {
+        self.step(|raft, _| {
+            // Without this, the cluster can get stuck; see docs/findings/raft-rs-stale-pre-vote.md.
+            if message.msg_type == MessageType::MsgRequestPreVoteResponse && message.reject {
+                message.term = message.term.max(raft.raft.term);
+            }
+            raft.step(message)
+        })
     }
 
     async fn change_members(
@@ -61,12 +89,13 @@ impl Embedded for Store {
     const NAME: &str = "raft-rs";
     const SURVIVES_MINORITY: bool = true;
     const ADMIN_ACTIONS: &[&str] = &["add", "remove", "transfer", "snapshot"];
+    const ALLOWS_REORDERING: bool = true;
 
     async fn start(setup: Setup) -> Result<Self, StartError> {
         // A node that joins learns of itself from the log, or from a snapshot.
         let founders = setup.initial_members().map(|node| node.0.into());
-        let disk = Disk::open(setup.disk("raft"), founders);
-        let machine = StateMachine::recover(&disk, setup.seed());
+        let disk = Disk::open(setup.buffered_disk("raft"), founders);
+        let machine = StateMachine::recover(&disk, setup.seed(), setup.applied_log());
         let config = Config {
             applied: machine.applied,
             election_tick: 10,
@@ -74,7 +103,8 @@ impl Embedded for Store {
             pre_vote: true,
             ..Config::new(setup.node.0.into())
         };
-        let raft = RawNode::new(&config, disk, &slog::Logger::root(slog::Discard, slog::o!()))?;
+        let logger = slog::Logger::root(slog_stdlog::StdLog.fuse(), slog::o!());
+        let raft = RawNode::new(&config, disk, &logger)?;
         let state = Arc::new(Mutex::new((raft, machine)));
         let store = Store { state, network: setup.network() };
         let ticked = store.clone();

@@ -1,13 +1,12 @@
-//! The log and the state machine. The log and the latest snapshot survive crashes.
+//! The log and the state machine. The log and the latest snapshot survive crashes, as far as they are synced.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
 
 use protobuf::Message as _;
-use raft::eraftpb::{ConfChange, ConfState, Entry, EntryType, Message, Snapshot};
-use raft::storage::MemStorage;
-use raft::{GetEntriesContext, RaftState, RawNode, ReadState, Ready, StateRole, Storage};
-use rashomon::prelude::{Attempt, Operation, Value};
+use raft::eraftpb::{ConfChange, ConfState, Entry, EntryType, HardState, Snapshot};
+use raft::{GetEntriesContext, RaftState, RawNode, ReadState, Ready, StateRole};
+use raft::{Storage, StorageError};
+use rashomon::prelude::{AppliedLog, Attempt, BufferedDisk, Operation, Value};
 use tokio::sync::oneshot;
 
 use crate::map::Map;
@@ -15,23 +14,32 @@ use crate::map::Map;
 /// Frequent snapshots make a node that falls behind install one.
 const SNAPSHOT_INTERVAL: u64 = 50;
 
-/// Stores and applies what Raft has ready. Returns the messages that may then be sent.
-pub fn handle_ready(raft: &mut RawNode<Disk>, machine: &mut StateMachine) -> Vec<Message> {
-    let mut ready = raft.ready();
+/// Writes and applies what Raft has ready.
+pub fn handle_ready(raft: &mut RawNode<Disk>, machine: &mut StateMachine, mut ready: Ready) {
     raft.store().save(&ready);
     machine.install(ready.snapshot());
-    machine.apply(raft, ready.take_committed_entries());
     machine.reads.extend(ready.take_read_states());
-    let messages = [ready.take_messages(), ready.take_persisted_messages()].concat();
-    let mut rest = raft.advance(ready);
-    raft.store().save_commit(rest.commit_index());
-    machine.apply(raft, rest.take_committed_entries());
-    raft.advance_apply();
+    let committed = ready.take_committed_entries();
+    raft.advance_append_async(ready);
+    machine.apply(raft, committed);
+    report_applied(raft, machine);
     machine.answer_reads();
     if machine.applied >= raft.store().first_index().unwrap() + SNAPSHOT_INTERVAL {
         raft.store().compact(machine);
     }
-    [messages, rest.take_messages()].concat()
+}
+
+/// Tells Raft that the `Ready` with this `number` is on the disk.
+pub fn handle_synced(raft: &mut RawNode<Disk>, machine: &StateMachine, number: u64) {
+    raft.on_persist_ready(number);
+    report_applied(raft, machine);
+}
+
+fn report_applied(raft: &mut RawNode<Disk>, machine: &StateMachine) {
+    // A snapshot is applied before it is synced.
+    if machine.applied <= raft.raft.raft_log.persisted {
+        raft.advance_apply_to(machine.applied);
+    }
 }
 
 /// Advances Raft's clock. A snapshot may have been lost, so one that is unanswered is sent again.
@@ -43,67 +51,81 @@ pub fn tick(raft: &mut RawNode<Disk>) {
     raft.tick();
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Data {
-    log: MemStorage,
-    snapshot: Mutex<Snapshot>,
+    state: HardState,
+    snapshot: Snapshot,
+    /// The entries that follow the snapshot.
+    entries: Vec<Entry>,
 }
 
-pub struct Disk(Arc<Data>);
+impl Data {
+    fn first_index(&self) -> u64 {
+        self.snapshot.get_metadata().index + 1
+    }
+
+    /// Returns the position in `entries` of the entry with this `index`.
+    fn offset(&self, index: u64) -> raft::Result<usize> {
+        let offset = index.checked_sub(self.first_index()).ok_or(StorageError::Compacted)?;
+        Ok(offset as usize)
+    }
+}
+
+pub struct Disk {
+    data: BufferedDisk<Data>,
+    founders: ConfState,
+}
 
 impl Disk {
-    pub fn open(data: Arc<Data>, voters: impl Iterator<Item = u64>) -> Self {
-        if !data.log.initial_state().unwrap().initialized() {
-            data.log.wl().set_conf_state(ConfState::from((voters, [])));
-        }
-        Disk(data)
+    pub fn open(data: BufferedDisk<Data>, founders: impl Iterator<Item = u64>) -> Self {
+        Disk { data, founders: ConfState::from((founders, [])) }
+    }
+
+    pub fn sync(&self) -> impl Future<Output = ()> + use<> {
+        self.data.sync()
     }
 
     fn save(&self, ready: &Ready) {
-        let mut log = self.0.log.wl();
-        if !ready.snapshot().is_empty() {
-            log.apply_snapshot(ready.snapshot().clone()).unwrap();
-            *self.0.snapshot.lock().unwrap() = ready.snapshot().clone();
-        }
-        log.append(ready.entries()).unwrap();
-        if let Some(state) = ready.hs() {
-            log.set_hardstate(state.clone());
-        }
-    }
-
-    fn save_commit(&self, commit: Option<u64>) {
-        if let Some(commit) = commit {
-            self.0.log.wl().mut_hard_state().commit = commit;
-        }
+        let snapshot = (!ready.snapshot().is_empty()).then(|| ready.snapshot().clone());
+        let (entries, state) = (ready.entries().clone(), ready.hs().cloned());
+        self.data.write(move |data| {
+            if let Some(snapshot) = snapshot {
+                data.snapshot = snapshot;
+                data.entries.clear();
+            }
+            if let Some(first) = entries.first() {
+                data.entries.truncate(data.offset(first.index).unwrap());
+            }
+            data.entries.extend(entries);
+            if let Some(state) = state {
+                data.state = state;
+            }
+        });
     }
 
     /// Replaces the applied entries by a snapshot of `machine`, if there are any.
     pub fn compact(&self, machine: &StateMachine) {
-        let log = &self.0.log;
-        if machine.applied < log.first_index().unwrap() {
-            return;
-        }
+        let Ok(last) = self.data.read(|data| data.offset(machine.applied)) else { return };
         let data = serde_json::to_vec(&machine.map.0).unwrap().into();
         let mut snapshot = Snapshot { data, ..Snapshot::default() };
         let metadata = snapshot.mut_metadata();
         metadata.index = machine.applied;
-        metadata.term = log.term(machine.applied).unwrap();
+        metadata.term = self.term(machine.applied).unwrap();
         metadata.set_conf_state(machine.members.clone());
-        // `MemStorage::compact` would forget the term of the last entry that it removes.
-        let end = log.last_index().unwrap() + 1;
-        let later = log.entries(machine.applied + 1, end, None, GetEntriesContext::empty(false));
-        let mut log = log.wl();
-        let state = log.hard_state().clone();
-        log.apply_snapshot(snapshot.clone()).unwrap();
-        log.append(&later.unwrap()).unwrap();
-        log.set_hardstate(state);
-        *self.0.snapshot.lock().unwrap() = snapshot;
+        self.data.write(move |data| {
+            data.entries.drain(..=last);
+            data.snapshot = snapshot;
+        });
     }
 }
 
 impl Storage for Disk {
     fn initial_state(&self) -> raft::Result<RaftState> {
-        self.0.log.initial_state()
+        Ok(self.data.read(|data| {
+            let stored = data.snapshot.get_metadata().get_conf_state();
+            let members = if data.snapshot.is_empty() { &self.founders } else { stored };
+            RaftState::new(data.state.clone(), members.clone())
+        }))
     }
 
     fn entries(
@@ -111,29 +133,35 @@ impl Storage for Disk {
         low: u64,
         high: u64,
         max_size: impl Into<Option<u64>>,
-        context: GetEntriesContext,
+        _: GetEntriesContext,
     ) -> raft::Result<Vec<Entry>> {
-        self.0.log.entries(low, high, max_size, context)
+        self.data.read(|data| {
+            let mut entries = data.entries[data.offset(low)?..data.offset(high)?].to_vec();
+            raft::util::limit_size(&mut entries, max_size.into());
+            Ok(entries)
+        })
     }
 
     fn term(&self, index: u64) -> raft::Result<u64> {
-        self.0.log.term(index)
+        self.data.read(|data| match data.snapshot.get_metadata() {
+            snapshot if snapshot.index == index => Ok(snapshot.term),
+            _ => Ok(data.entries.get(data.offset(index)?).ok_or(StorageError::Unavailable)?.term),
+        })
     }
 
     fn first_index(&self) -> raft::Result<u64> {
-        self.0.log.first_index()
+        Ok(self.data.read(Data::first_index))
     }
 
     fn last_index(&self) -> raft::Result<u64> {
-        self.0.log.last_index()
+        Ok(self.data.read(|data| data.first_index() + data.entries.len() as u64 - 1))
     }
 
     fn snapshot(&self, _index: u64, _to: u64) -> raft::Result<Snapshot> {
-        Ok(self.0.snapshot.lock().unwrap().clone())
+        Ok(self.data.read(|data| data.snapshot.clone()))
     }
 }
 
-#[derive(Default)]
 pub struct StateMachine {
     map: Map,
     members: ConfState,
@@ -146,13 +174,22 @@ pub struct StateMachine {
     readers: BTreeMap<Vec<u8>, (Operation, oneshot::Sender<Attempt>)>,
     /// The reads that a quorum has confirmed.
     reads: Vec<ReadState>,
+    applied_log: AppliedLog,
 }
 
 impl StateMachine {
-    pub fn recover(disk: &Disk, seed: u64) -> Self {
-        let members = disk.initial_state().unwrap().conf_state;
-        let mut machine = StateMachine { members, last_id: seed, ..StateMachine::default() };
-        machine.install(&disk.0.snapshot.lock().unwrap());
+    pub fn recover(disk: &Disk, seed: u64, applied_log: AppliedLog) -> Self {
+        let mut machine = StateMachine {
+            map: Map::default(),
+            members: disk.initial_state().unwrap().conf_state,
+            applied: 0,
+            last_id: seed,
+            proposers: BTreeMap::new(),
+            readers: BTreeMap::new(),
+            reads: Vec::new(),
+            applied_log,
+        };
+        disk.data.read(|data| machine.install(&data.snapshot));
         machine
     }
 
@@ -207,6 +244,8 @@ impl StateMachine {
             } else if !entry.data.is_empty() {
                 outcome = self.map.apply(&str::from_utf8(&entry.data).unwrap().parse().unwrap());
             }
+            let text = String::from_utf8_lossy(&entry.data);
+            self.applied_log.record(entry.index, (entry.term, text, &self.map));
             if let Some(proposer) = self.proposers.remove(&*entry.context) {
                 let _ = proposer.send(outcome);
             }
