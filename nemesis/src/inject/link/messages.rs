@@ -9,6 +9,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
+use tokio::time::{sleep, timeout};
 
 use super::fault_state::{FaultWatcher, LinkMode, add_to_counter};
 use super::relay::DELAY_FACTORS;
@@ -18,6 +19,9 @@ use crate::language::fault::node_fault::Percent;
 
 /// The delay of a healthy link, in milliseconds. It varies so that seeds order events differently.
 const LATENCY_MS: RangeInclusive<u64> = 0..=2;
+/// The longest time for which a delay outlasts its fault. A stale message may reveal a bug, but the link
+/// counts as healthy again, and a majority must be able to meet its deadline over it.
+const DELAY_AFTER_HEAL_MAX: Duration = Duration::from_secs(1);
 
 /// Delivers messages, unless a fault drops them. Each counts as one byte of traffic. A message
 /// has no size or connection, so `limit` and `half-open` have no effect.
@@ -94,7 +98,15 @@ impl MessageLink {
         }
         let queue = self.queue.clone();
         self.runtime.spawn(async move {
-            tokio::time::sleep(delay).await;
+            if delay <= DELAY_AFTER_HEAL_MAX {
+                sleep(delay).await;
+            } else {
+                let shortened = async {
+                    faults.wait_until_healed(sent).await;
+                    sleep(DELAY_AFTER_HEAL_MAX).await;
+                };
+                let _ = timeout(delay, shortened).await;
+            }
             let mut place = place.unwrap_or_else(|| queue.join());
             if let Some(previous) = place.previous.take() {
                 let _ = previous.await;
@@ -128,6 +140,23 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
+    async fn a_long_delay_ends_a_second_after_its_fault() {
+        let (link, vote) = ((Node(1), Node(2)), MessageKind::Named("vote"));
+        let long = Duration::from_secs(60);
+        for fault in [LinkFault::Slow(long), LinkFault::Delay(vote, long)] {
+            let mut links = Links::empty();
+            let mut messages = links.message_link(link, 1);
+            links.inject(fault, &[link].into_iter().collect()).unwrap();
+            let (sender, receiver) = tokio::sync::oneshot::channel();
+            let start = tokio::time::Instant::now();
+            messages.send(vote, move || sender.send(start.elapsed()).unwrap());
+            sleep(Duration::from_secs(5)).await;
+            links.heal();
+            assert_eq!(receiver.await.unwrap().as_secs(), 6, "{fault:?}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn a_fault_on_one_kind_spares_the_others_and_keeps_a_promised_order() {
         let link = (Node(1), Node(2));
         let [vote, append] = ["vote", "append"].map(MessageKind::Named);
@@ -151,12 +180,12 @@ mod tests {
             };
             send(vote);
             send(append);
-            tokio::time::sleep(Duration::from_secs(2)).await;
+            sleep(Duration::from_secs(2)).await;
             assert_eq!(std::mem::take(&mut *arrived.lock()), expected, "{fault:?}");
 
             assert!(links.heal()[0].took_effect());
             send(vote);
-            tokio::time::sleep(Duration::from_millis(10)).await;
+            sleep(Duration::from_millis(10)).await;
             assert_eq!(*arrived.lock(), [vote]);
         }
     }
