@@ -50,7 +50,7 @@ impl FaultScheduler {
     }
 
     /// Returns those of them that count towards a majority.
-    pub(in crate::coordinator) fn possible_voters(&self) -> BTreeSet<Node> {
+    pub(super) fn possible_voters(&self) -> BTreeSet<Node> {
         &self.possible_members() - &self.tracker.roles.spared
     }
 
@@ -63,12 +63,21 @@ impl FaultScheduler {
     pub(super) fn has_quorum_without(&self, lost: &BTreeSet<Node>) -> bool {
         let doubtful = self.doubtful_voters();
         let certain = &self.counted_members() - &doubtful;
-        let unhealthy = match self.is_library {
-            true => lost.clone(),
-            false => lost | &doubtful,
-        };
         let smallest = Cluster::MIN_MEMBERS.min(self.initial_size.into());
-        is_majority_of_each(&certain, &doubtful, smallest, &unhealthy)
+        is_majority_of_each(&certain, &doubtful, smallest, &self.unhealthy(lost))
+    }
+
+    /// Returns the nodes that must serve without `lost`.
+    pub(in crate::coordinator) fn healthy_voters(&self, lost: &BTreeSet<Node>) -> BTreeSet<Node> {
+        &self.possible_voters() - &self.unhealthy(lost)
+    }
+
+    /// Returns the `lost` nodes, and those that a change may have stopped or not started yet.
+    fn unhealthy(&self, lost: &BTreeSet<Node>) -> BTreeSet<Node> {
+        match self.is_library {
+            true => lost.clone(),
+            false => lost | &self.doubtful_voters(),
+        }
     }
 }
 

@@ -296,7 +296,7 @@ impl Run {
     /// Describes the deadline that the majority of `failover` has missed.
     fn suspect_stall(&mut self, failover: &Failover, obligation: Obligation) {
         let now = self.out.now;
-        let majority = &self.faults.possible_voters() - &failover.lost;
+        let majority = self.faults.healthy_voters(&failover.lost);
         let lost = self.list_nodes(&failover.lost, "and");
         let reason = match obligation {
             Obligation::Claimed => {
@@ -372,9 +372,10 @@ impl Run {
     }
 
     /// Returns the nodes of `majority` that are probably stuck: those that have not been needed for the
-    /// longest time. Its `leader` is needed all the time.
+    /// longest time. Its `leader` is needed all the time, and a node that joins has had no chance yet.
     fn suspects(&self, majority: &BTreeSet<Node>, leader: Option<Node>) -> BTreeSet<Node> {
-        let last_needed = |node: Node| match leader == Some(node) {
+        let doubtful = self.faults.doubtful_voters();
+        let last_needed = |node: Node| match leader == Some(node) || doubtful.contains(&node) {
             true => Some(u64::MAX),
             false => self.faults.failovers.last_needed(node),
         };
