@@ -62,7 +62,12 @@ impl Store {
     }
 
     fn receive(&self, mut message: Message) -> raft::Result<()> {
-        self.step(|raft, _| {
+        self.step(|raft, machine| {
+            // A campaign reads the entries that Raft has not seen applied, and a snapshot has replaced them.
+            let is_syncing_snapshot = machine.applied > raft.raft.raft_log.applied;
+            if message.msg_type == MessageType::MsgTimeoutNow && is_syncing_snapshot {
+                return Ok(());
+            }
             // Without this, the cluster can get stuck; see docs/findings/raft-rs-stale-pre-vote.md.
             if message.msg_type == MessageType::MsgRequestPreVoteResponse && message.reject {
                 message.term = message.term.max(raft.raft.term);
