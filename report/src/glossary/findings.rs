@@ -38,6 +38,12 @@ pub(super) const TOPICS: &[Topic] = topics! {
         "A violation: the store returned a value that the operation cannot have as its result."
     "first-start":
         "A violation: the cluster did not come up after a node was killed during its first start."
+    "applied-entries-differ":
+        "A violation in a Rust test: two nodes, or two lives of one node, reported different digests \
+         for the same position in their log."
+    "position-went-back":
+        "A violation in a Rust test: a node applied a lower position of its log than before, \
+         without a restart."
     "term-went-back":
         "A leader reported a lower term than an earlier leader. This is evidence of a bug but no \
          proof, because the reported term may lag or may not be stored. With `raft = true` in a store \

@@ -99,6 +99,9 @@ pub(super) const TOPICS: &[Topic] = topics! {
     "no-effective-fault":
         "A problem: faults were requested, but none was observed to take effect. Unless there is a \
          violation, the verdict is UNKNOWN."
+    "unsent-kind":
+        "A problem: the schedule of a Rust test names a kind of message that no node sent. Unless \
+         there is a violation, the verdict is UNKNOWN."
     "infrastructure, infrastructure error":
         "The outcome of a run that has no verdict because the cluster or a fault could not be set \
          up. It says nothing about the store's correctness. Exit code 4."
