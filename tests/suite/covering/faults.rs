@@ -22,6 +22,8 @@ pub(super) struct FaultChoice {
 /// The time of a scheduled fault. Enough writes precede it for a loss to be visible.
 const AT: &str = "at 600ms";
 const RESTARTED: Option<(&str, usize)> = Some(("starting", 1));
+/// The verbs that every command refuses, because only a Rust test has kinds of message. See `rust_timing`.
+const LIBRARY_VERBS: [&str; 2] = ["drop", "delay"];
 
 /// The arguments of each verb that takes other arguments than `LEADER`.
 const ARGUMENTS: [(&str, &str); 19] = [
@@ -73,7 +75,8 @@ pub(super) fn all() -> Vec<FaultChoice> {
         let random = choice(kind, kind, Some(("--nemesis", kind.to_owned())), None);
         choices.push(FaultChoice { name: format!("random-{kind}"), ..random });
     }
-    choices.extend(verbs().into_iter().filter_map(scheduled));
+    let of_processes = verbs().into_iter().filter(|verb| !LIBRARY_VERBS.contains(verb));
+    choices.extend(of_processes.filter_map(scheduled));
     choices
 }
 
