@@ -297,6 +297,16 @@ fn the_observed_guarantee_is_the_true_one_for_every_store_in_19_of_20_seeds() {
     assert_observed(&STRONGEST, 20, "15s", 1);
 }
 
+/// In this seed, the store's few answers from its lagging replica happen to be causal.
+#[test]
+fn a_store_that_waits_for_its_slow_links_is_not_credited_with_causality() {
+    let line = "compare eventual:r=3,w=3,sessions --sim --seed 18 --time-limit 7s";
+    let run = TestDir::new().rashomon(&line.split(' ').collect::<Vec<_>>());
+    let row = run.stdout.lines().find(|row| row.starts_with("eventual:"));
+    let observed = row.and_then(|row| row.split_whitespace().nth(1));
+    assert_eq!(observed, Some("convergence"), "{}", run.full_output());
+}
+
 #[test]
 #[ignore = "slow tier"]
 fn no_store_is_credited_with_a_guarantee_that_it_lacks_in_any_of_40_seeds() {

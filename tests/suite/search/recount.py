@@ -502,11 +502,20 @@ def count_races(operations, nodes):
     requests = [op for op in operations if op.served and not op.final]
     writes = [op for op in requests if op.outcome == "ok" and not op.is_read()]
     races, latest = Counter(), {}
+    predecessors, last_writes = {}, {}
+    for write in (write for write in writes if write.f == "write"):
+        predecessors[write.key, write.value] = last_writes.get(write.process)
+        last_writes[write.process] = write
     for op in requests:
         previous, latest[op.process] = latest.get(op.process), op
-        if previous and op.f != "write" and (nodes == 1 or op.node != previous.node):
-            ends = (write.end for write in writes if write.key == op.key)
-            races[op.key == previous.key] += any(op.end - 100 * MILLISECOND < end <= previous.end for end in ends)
+        if not previous or op.f == "write" or (nodes > 1 and op.node == previous.node):
+            continue
+        if op.key == previous.key:
+            known = [write for write in writes if write.end <= previous.end]
+        else:
+            known = [predecessors.get((previous.key, previous.value))] if previous.f == "read" else []
+        ends = (write.end for write in known if write and write.key == op.key)
+        races[op.key == previous.key] += any(op.end - 100 * MILLISECOND < end for end in ends)
     return races
 
 
@@ -516,7 +525,7 @@ def is_contended(directory):
     nodes = results["plan"]["nodes"]
     has_slow_link = any(fault["kind"] == "slow" and fault["took_effect"] for fault in results["coverage"]["faults"])
     races = count_races(read_history(directory / "history.jsonl")[0], nodes)
-    has_raced = min(races[True], races[False]) >= 50
+    has_raced = races[True] >= 50 and races[False] >= 100
     return results["verdict"] in ("valid", "violation") and (has_slow_link or nodes == 1) and has_raced
 
 
