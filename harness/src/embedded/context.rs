@@ -91,6 +91,7 @@ pub(super) struct Entered {
 }
 
 impl Drop for Entered {
+    #[inline]
     fn drop(&mut self) {
         virtual_std::set_time(self.earlier_time);
         // The thread may be ending.
@@ -169,6 +170,7 @@ impl NodeContext {
     }
 
     /// Makes this thread belong to the node for a while.
+    #[inline]
     pub(super) fn enter(self: &Arc<Self>) -> Entered {
         let earlier = CURRENT.replace(Some(self.clone()));
         let earlier_time = virtual_std::set_time(self.ticks().map(|ticks| TICK * ticks));
@@ -191,12 +193,14 @@ impl NodeContext {
     }
 
     /// Returns the tick that the node's clock has reached, if time is virtual.
+    #[inline]
     pub(super) fn ticks(&self) -> Option<u32> {
         self.ticks.get().map(|ticks| ticks.load(Ordering::Relaxed))
     }
 
     /// Advances the node's standard clocks, for the next time that it is entered. The first call makes
     /// them virtual.
+    #[inline]
     pub(super) fn advance(&self, ticks: u32) {
         self.ticks.get_or_init(AtomicU32::default).fetch_add(ticks, Ordering::Relaxed);
     }
@@ -207,6 +211,7 @@ impl NodeContext {
         self.killed.notify_waiters();
     }
 
+    #[inline]
     pub(super) fn is_killed(&self) -> bool {
         self.is_killed.load(Ordering::Relaxed)
     }
@@ -237,6 +242,7 @@ impl NodeContext {
         }
     }
 
+    #[inline]
     pub(super) fn crash(&self) -> Option<&Finding> {
         self.crash.get()
     }

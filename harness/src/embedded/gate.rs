@@ -37,6 +37,7 @@ struct Threads {
 }
 
 impl Gate {
+    #[inline]
     pub(super) fn is_holding(&self) -> bool {
         self.is_holding.load(Relaxed)
     }

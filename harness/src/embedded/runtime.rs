@@ -35,6 +35,7 @@ struct Pause {
 }
 
 impl NodeRuntime {
+    #[inline]
     pub(super) fn new(context: Arc<NodeContext>, is_virtual: bool) -> io::Result<Self> {
         let mut builder =
             if is_virtual { paused_runtime(context.seed) } else { Builder::new_multi_thread() };
@@ -56,6 +57,7 @@ impl NodeRuntime {
         Ok(NodeRuntime { runtime: Some(runtime), context, inbox, pause: Mutex::new(None), turns })
     }
 
+    #[inline]
     pub(super) fn tokio(&self) -> &Runtime {
         self.runtime.as_ref().expect("the runtime is only taken at shutdown")
     }
@@ -83,6 +85,7 @@ impl NodeRuntime {
         lock(&self.pause).take();
     }
 
+    #[inline]
     pub(super) fn is_paused(&self) -> bool {
         lock(&self.pause).is_some()
     }

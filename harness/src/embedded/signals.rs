@@ -74,6 +74,7 @@ impl Signals {
     }
 
     /// Notes that a message from `origin` is being sent, or its response. Returns its kind.
+    #[inline]
     pub(super) fn on_message(&self, origin: Origin, is_response: bool) -> MessageKind {
         let mut kinds = lock(&self.kinds);
         if let Some(kind) = kinds.get(&(origin, is_response)) {

@@ -58,6 +58,7 @@ pub(super) struct Turns {
 
 impl Turns {
     /// Returns the turns of the runtime that `builder` will build for the node of `context`.
+    #[inline]
     pub(super) fn of(builder: &mut Builder, context: &Arc<NodeContext>) -> Arc<Self> {
         let mut rng = ChaCha8Rng::seed_from_u64(context.seed);
         // The node's network has the first stream.
@@ -95,6 +96,7 @@ impl Turns {
         turns
     }
 
+    #[inline]
     fn on_idle(&self) {
         self.nudges.store(0, Relaxed);
         if self.gate.is_holding() {
@@ -114,6 +116,7 @@ impl Turns {
     }
 
     /// Returns whether the node's tasks keep waking each other, and not only in one burst.
+    #[inline]
     pub(super) fn is_spinning(&self) -> bool {
         self.spinning_ticks.load(Relaxed) > RETRY_TICKS
     }

@@ -29,6 +29,7 @@ impl ThreadTag {
     /// Gives this tag to the calling thread. That costs one system call, because the other signals
     /// stay as they were at its first tag.
     #[allow(unsafe_code)]
+    #[inline]
     pub fn apply(self) {
         thread_local! {
             // SAFETY: an empty set is valid, and the call only writes to it.

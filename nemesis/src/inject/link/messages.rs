@@ -48,6 +48,7 @@ struct Place {
 }
 
 impl Queue {
+    #[inline]
     fn join(&self) -> Place {
         let (own, has_left) = oneshot::channel();
         let previous = self.latest.lock().replace(has_left);
@@ -73,6 +74,7 @@ impl MessageLink {
     }
 
     /// A message without a `place` joins the queue after its delay.
+    #[inline]
     fn transmit(
         &mut self,
         kind: MessageKind,

@@ -25,6 +25,7 @@ thread_local! {
 }
 
 /// Sets the time that the clocks of this thread have run, or makes them real. Returns the earlier value.
+#[inline]
 pub fn set_time(time: Option<Duration>) -> Option<Duration> {
     TIME.replace(time)
 }
@@ -90,16 +91,19 @@ impl Clocks {
     }
 
     /// Returns the clocks of this thread.
+    #[inline]
     pub fn of_thread() -> Self {
         CLOCKS.get()
     }
 
     /// Continues these clocks on this thread.
+    #[inline]
     pub fn install(self) {
         CLOCKS.set(self);
     }
 
     /// Counts a reading at the virtual `time`, and returns the time for which the clocks have run.
+    #[inline]
     fn advance(&mut self, time: Duration) -> Duration {
         self.readings = if self.read_at == time { self.readings.saturating_add(1) } else { 1 };
         self.read_at = time;
@@ -115,6 +119,7 @@ fn real_monotonic_time() -> Duration {
 }
 
 /// Calls `read` with this thread's clocks and the time for which they have run, if they are virtual.
+#[inline]
 fn read(read: impl FnOnce(&mut Clocks, Duration) -> Duration) -> Option<Duration> {
     let time = TIME.get()?;
     let mut clocks = Clocks::of_thread();
@@ -125,6 +130,7 @@ fn read(read: impl FnOnce(&mut Clocks, Duration) -> Duration) -> Option<Duration
 }
 
 /// Reads the monotonic clock, if it is virtual.
+#[inline]
 pub(super) fn monotonic_time() -> Option<Duration> {
     read(|clocks, elapsed| clocks.monotonic_start + elapsed)
 }

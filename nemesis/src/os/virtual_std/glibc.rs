@@ -31,6 +31,7 @@ unsafe fn real_clock_gettime(clock: c_int, result: *mut libc::timespec) -> c_int
     }
 }
 
+#[inline]
 fn to_timespec(time: Duration) -> libc::timespec {
     // SAFETY: zero is valid for every field, including any padding.
     let mut timespec: libc::timespec = unsafe { std::mem::zeroed() };
@@ -47,6 +48,7 @@ fn to_duration(time: libc::timespec) -> Duration {
 ///
 /// # Safety
 /// `result` must be valid for the write of a `timespec`.
+#[inline]
 pub unsafe fn clock_gettime(clock: c_int, result: *mut c_void) -> c_int {
     let result = result.cast::<libc::timespec>();
     let reading = match clock {
