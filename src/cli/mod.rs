@@ -31,6 +31,7 @@ mod run_options;
 mod setup;
 mod shared;
 pub mod sim;
+mod store_argument;
 mod test;
 mod zoo;
 
@@ -57,6 +58,7 @@ use serde::Serialize;
 
 use crate::exit::Exit;
 use run_options::scope;
+use store_argument::is_store;
 
 /// The version and the commit, from `build.rs`.
 const VERSION: &str = env!("RASHOMON_VERSION");
@@ -317,17 +319,25 @@ fn parse_arguments(words: impl Iterator<Item = OsString>) -> Result<Arguments, c
         error
     })?;
     if let Some(("campaign", options)) = matches.subcommand()
-        && let Some(file) = options.get_one::<PathBuf>("file").cloned()
+        && let arguments = options.get_many::<String>("arguments").unwrap_or_default()
+        && let Some(file) =
+            arguments.clone().find(|argument| !is_store(argument)).map(PathBuf::from)
     {
-        campaign::config_file::add_options(&file, &scope::given(&parser, &matches), &mut words)
+        let given = scope::given(&parser, &matches);
+        let mut given: Vec<&str> = given.iter().map(|option| option.get_id().as_str()).collect();
+        given.extend(arguments.clone().any(|argument| is_store(argument)).then_some("store"));
+        campaign::config_file::add_options(&file, &given, &mut words)
             .map_err(|error| invalid(error.to_string()))?;
         let in_file = |error| invalid(format!("{}: {}", file.display(), first_line(&error)));
         matches = parser.try_get_matches_from_mut(&words).map_err(in_file)?;
     }
     let name = matches.subcommand_name().unwrap_or_default();
-    scope::check(name, &scope::given(&parser, &matches))
+    let given = scope::given(&parser, &matches);
+    scope::check(name, &given).map_err(|error| invalid(error.to_string()))?;
+    let mut arguments = arguments_of(&matches)?;
+    store_argument::move_to_option(&mut arguments.command, &given)
         .map_err(|error| invalid(error.to_string()))?;
-    arguments_of(&matches)
+    Ok(arguments)
 }
 
 /// Returns the JUnit file of a command line that could not be parsed, or of its campaign file.

@@ -12,6 +12,7 @@ use rashomon_checker::consistency::Clocks;
 use rashomon_checker::verdict::Guarantees;
 use rashomon_nemesis::internal::language::duration::parse_duration;
 
+pub use schedule::is_inline_schedule;
 use schedule::{ScheduleArgument, parse_schedule};
 
 /// Maximum number of nodes for any store.

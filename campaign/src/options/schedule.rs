@@ -60,10 +60,15 @@ pub(super) fn parse_schedule(text: &str) -> Result<ScheduleArgument, String> {
     }
 }
 
-/// Returns `text` if it starts like a schedule, or else the contents of the file that it names.
-fn read_schedule_text(text: &str) -> Result<String, String> {
+/// Returns whether the value of `--schedule` starts like a schedule. Any other names a file.
+pub fn is_inline_schedule(text: &str) -> bool {
     let words = ["allow ", "at ", "every ", "list ", "seed ", "space ", "then ", "track ", "when "];
-    if words.iter().any(|word| text.trim_start().starts_with(word)) {
+    words.iter().any(|word| text.trim_start().starts_with(word))
+}
+
+/// Returns `text` if it is a schedule, or else the contents of the file that it names.
+fn read_schedule_text(text: &str) -> Result<String, String> {
+    if is_inline_schedule(text) {
         return Ok(text.to_owned());
     }
     let steps = text_file::read(text.as_ref()).map_err(|error| {

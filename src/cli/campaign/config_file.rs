@@ -6,12 +6,12 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, anyhow, bail};
-use clap::Arg;
 use rashomon_campaign::internal::options;
 use rashomon_harness::internal::migrate;
 use rashomon_harness::internal::text::text_file;
 use toml::de::{DeTable, DeValue};
 
+use super::file_paths::Base;
 use crate::cli::{definition, first_line};
 
 /// The options that select runs. Without one, an empty file is probably a mistake.
@@ -21,12 +21,11 @@ const SELECTING: [&str; 9] =
 /// Adds the options in `file` to the command `line`, except those that its `given` ones override.
 pub(in crate::cli) fn add_options(
     file: &Path,
-    given: &[&Arg],
+    given: &[&str],
     line: &mut Vec<OsString>,
 ) -> anyhow::Result<()> {
-    let is_given = |id: &&str| given.iter().any(|option| option.get_id() == id);
-    let given: Vec<&str> = given.iter().map(|option| option.get_id().as_str()).collect();
-    let is_overridden = |id: &str| options::is_overridden(id, &given);
+    let is_given = |id: &&str| given.contains(id);
+    let is_overridden = |id: &str| options::is_overridden(id, given);
     let name = file.display();
     if file.is_dir() {
         bail!("{name} is a directory; to resume a campaign, repeat its command with --out {name}");
@@ -59,11 +58,8 @@ pub(in crate::cli) fn add_options(
         }
         // Accept underscores too, because scenario and plan files use them in keys.
         let option =
-            to_arguments(&key.get_ref().replace('_', "-"), value.get_ref()).with_context(|| {
-                format!(
-                    "{name}:{line}: expected a string, a number, a boolean, or an array of these"
-                )
-            })?;
+            to_arguments(&key.get_ref().replace('_', "-"), value.get_ref(), &Base::of(file))
+                .map_err(|error| anyhow!("{name}:{line}: {error}"))?;
         // Parse each option separately first, so that an error can name its line.
         let single = ["rashomon", "campaign"].into_iter().chain(option.iter().map(String::as_str));
         if let Err(error) = parser.try_get_matches_from_mut(single) {
@@ -85,7 +81,8 @@ pub(in crate::cli) fn add_options(
 pub(in crate::cli) fn junit_file(file: &Path) -> Option<PathBuf> {
     let text = text_file::read(file).ok()?;
     let (table, _errors) = DeTable::parse_recoverable(&text);
-    table.get_ref().get("junit")?.get_ref().as_str().map(PathBuf::from)
+    let path = table.get_ref().get("junit")?.get_ref().as_str()?;
+    Base::of(file).resolve("junit", path).ok().map(PathBuf::from)
 }
 
 /// Returns the words of `command`, unless it is blank or is neither a string nor a list of strings.
@@ -101,20 +98,24 @@ fn command_words(command: &DeValue<'_>) -> Option<Vec<String>> {
     has_program.then_some(words)
 }
 
-/// Converts a key and its value to command-line arguments. Returns `None` for a date or a table.
-fn to_arguments(key: &str, value: &DeValue<'_>) -> Option<Vec<String>> {
+/// Converts a key and its value to command-line arguments. Its paths are relative to `base`.
+fn to_arguments(key: &str, value: &DeValue<'_>, base: &Base<'_>) -> anyhow::Result<Vec<String>> {
     let one = |text: &str| vec![format!("--{key}={text}")];
-    Some(match value {
-        DeValue::String(text) => one(&migrate::campaign::upgrade_option(key, text)),
+    Ok(match value {
+        DeValue::String(text) => {
+            one(&base.resolve(key, &migrate::campaign::upgrade_option(key, text))?)
+        }
         DeValue::Integer(number) => one(number.as_str()),
         DeValue::Float(number) => one(number.as_str()),
         DeValue::Boolean(true) => vec![format!("--{key}")],
         DeValue::Boolean(false) => Vec::new(),
         DeValue::Array(values) => {
-            let words = values.iter().map(|value| to_arguments(key, value.get_ref()));
-            words.collect::<Option<Vec<_>>>()?.concat()
+            let words = values.iter().map(|value| to_arguments(key, value.get_ref(), base));
+            words.collect::<anyhow::Result<Vec<_>>>()?.concat()
         }
-        DeValue::Datetime(_) | DeValue::Table(_) => return None,
+        DeValue::Datetime(_) | DeValue::Table(_) => {
+            bail!("expected a string, a number, a boolean, or an array of these");
+        }
     })
 }
 
@@ -134,7 +135,7 @@ mod tests {
         let path = directory.path().join("rashomon.toml");
         fs::write(&path, text).expect("the file is writable");
         match parse(shlex::split(&format!("campaign {} {line}", path.display())).unwrap()) {
-            Ok(Command::Campaign(arguments)) => Ok(CampaignArguments { file: None, ..*arguments }),
+            Ok(Command::Campaign(arguments)) => Ok(*arguments),
             other => Err(other.expect_err("the command is a campaign").to_string()),
         }
     }
@@ -176,7 +177,7 @@ mod tests {
             ("command = 'pytest -x && true'", "-- 'pytest -x && true'"),
             ("command = ['a b', '--seeds', '--', '']", "-- 'a b' --seeds -- ''"),
             ("command = ['test']\nmodel = 'register'", "--model register -- test"),
-            ("commands = 'v1/bank'\nmodel = 'register'", "--model register --commands v1/bank"),
+            ("commands = '/v1/bank'\nmodel = 'register'", "--model register --commands /v1/bank"),
         ] {
             let file = parse_file_text(&format!("{text}\nseeds = '1..2'")).expect(text);
             let words = shlex::split(&format!("campaign --seeds 1..2 {line}")).unwrap();

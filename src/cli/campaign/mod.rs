@@ -1,6 +1,7 @@
 //! `rashomon campaign`: executes many runs and summarises them in one verdict.
 
 pub(crate) mod config_file;
+mod file_paths;
 pub(crate) mod interrupts;
 mod jobs;
 pub(crate) mod output;
@@ -54,12 +55,12 @@ use progress::Progress;
 #[command(mut_arg("bug", |option| repeatable(option).value_delimiter(',')))]
 #[command(mut_arg("workload", |option| repeatable(option).value_delimiter(',')))]
 pub(super) struct CampaignArguments {
-    /// TOML file whose keys are the names of these options, such as rashomon.toml. Options on the
-    /// command line override the file
-    #[arg(value_name = "FILE")]
-    file: Option<PathBuf>,
+    /// Stores, as for --store, or a TOML file whose keys are the names of these options, such as
+    /// rashomon.toml. Options on the command line override the file
+    #[arg(value_name = "STORE|FILE")]
+    pub(super) arguments: Vec<String>,
     #[command(flatten)]
-    options: RunOptions,
+    pub(super) options: RunOptions,
     /// Number of runs per seed. Repeating a seed is useful because runs on real processes are not
     /// deterministic. Default: 1
     #[arg(long, value_name = "N", help_heading = "Workload")]

@@ -13,10 +13,10 @@ use serde::Deserialize;
 /// The headings of the command list, each with the names of its commands.
 const COMMAND_GROUPS: [(&str, &[&str]); 5] = [
     ("Main commands", &["test", "campaign", "report", "compare", "check"]),
-    ("More ways to test", &["hunt", "maelstrom", "again", "shrink"]),
+    ("More ways to test", &["hunt", "maelstrom", "again", "shrink", "cluster"]),
     ("Results", &["runs", "serve", "merge", "convert", "prune"]),
     ("Reference and setup", &["list", "explain", "init", "doctor", "heal", "completions", "man"]),
-    ("Built-in stores", &["sim", "zoo", "cluster", "trace", "snapshot"]),
+    ("Built-in stores", &["sim", "zoo", "trace", "snapshot"]),
 ];
 
 /// The end of `rashomon --help`.

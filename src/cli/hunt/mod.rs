@@ -54,8 +54,11 @@ use progress::HuntProgress;
 #[derive(Clone, Debug, Args)]
 #[command(mut_arg("workload", repeatable))]
 pub(super) struct HuntArguments {
+    /// The same as --store
+    #[arg(value_name = "STORE", conflicts_with = "store")]
+    pub(super) store_argument: Option<String>,
     #[command(flatten)]
-    options: RunOptions,
+    pub(super) options: RunOptions,
     /// Stop after this time. Runs in progress get 7 more seconds
     #[arg(long, value_name = "TIME", default_value = "10m", value_parser = parse_duration, help_heading = "Limits")]
     time_budget: Duration,

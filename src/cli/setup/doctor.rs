@@ -24,6 +24,9 @@ const MAX_LABEL_WIDTH: usize = 42;
 /// Test which faults work on this machine, and show what is missing
 #[derive(Debug, Args)]
 pub(crate) struct DoctorArguments {
+    /// The same as --store
+    #[arg(value_name = "STORE", conflicts_with = "store")]
+    store_argument: Option<SelectedStore>,
     /// Report only what testing this store needs, including whether its binary is installed
     #[arg(long, value_name = "NAME")]
     store: Option<SelectedStore>,
@@ -32,11 +35,17 @@ pub(crate) struct DoctorArguments {
     json: bool,
     /// Print an AppArmor profile that allows this binary to create user namespaces, as Ubuntu 24.04
     /// requires
-    #[arg(long, conflicts_with_all = ["store", "json"])]
+    #[arg(long, conflicts_with_all = ["store", "store_argument", "json"])]
     apparmor_profile: bool,
     /// Internal: run the network fault probes inside the sandbox
     #[arg(long, hide = true, value_enum)]
     inside: Option<SandboxKind>,
+}
+
+impl DoctorArguments {
+    fn store(&self) -> Option<&SelectedStore> {
+        self.store_argument.as_ref().or(self.store.as_ref())
+    }
 }
 
 /// The kind of sandbox in which `rashomon doctor` re-executes itself to test network faults.
@@ -104,7 +113,7 @@ fn run_probes(runtime: &tokio::runtime::Runtime, arguments: &DoctorArguments) ->
         }
     };
     let mut is_missing = false;
-    if let Some(SelectedStore(system, _)) = &arguments.store {
+    if let Some(SelectedStore(system, _)) = arguments.store() {
         diagnosis.reports.retain(|report| is_relevant(&**system, report.area));
         diagnosis.reports.splice(0..0, find_program(&**system));
         let lacks_mounts = |report: &ProbeReport| report.faults == MOUNTS;
@@ -117,7 +126,7 @@ fn run_probes(runtime: &tokio::runtime::Runtime, arguments: &DoctorArguments) ->
     if arguments.json {
         print_json(&diagnosis);
     } else {
-        print(format_diagnosis(&diagnosis, arguments.store.as_ref()));
+        print(format_diagnosis(&diagnosis, arguments.store()));
     }
     let result = if is_missing { Exit::Infrastructure } else { Exit::Valid };
     signals.exit().unwrap_or(result)

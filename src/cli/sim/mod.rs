@@ -47,6 +47,9 @@ use settings::SettingsArguments;
 #[command(mut_arg("markdown", for_seed_range), mut_arg("junit", for_seed_range))]
 #[command(mut_arg("json", |flag| flag.help("Print the results as JSON on standard output")))]
 pub(super) struct SimArguments {
+    /// The same as --store
+    #[arg(value_name = "STORE", conflicts_with_all = ["store", "scenario"])]
+    store_argument: Option<String>,
     #[command(flatten)]
     settings: SettingsArguments,
     /// Replay a scenario file, as written by --out or `rashomon shrink`. The file contains all
@@ -142,6 +145,12 @@ pub(super) fn replay_stored_run(scenario: &Path, json: bool, again: RepeatedRun)
             run(&SimArguments { again: Some(again), ..*arguments })
         }
         _ => Exit::Bug,
+    }
+}
+
+impl SimArguments {
+    pub(super) fn take_store_argument(&mut self) {
+        self.settings.options.store.extend(self.store_argument.take());
     }
 }
 

@@ -7,7 +7,7 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use anyhow::anyhow;
-use clap::Args;
+use clap::{Arg, Args};
 use rashomon_campaign::internal::output::{OutputKind, SHRUNK_SCENARIO_HEADER};
 use rashomon_campaign::internal::runner::campaign::CampaignSettings;
 use rashomon_checker::internal::common::text::quote;
@@ -30,18 +30,22 @@ use super::settings::SettingsArguments;
 use crate::cli::campaign::{Executed, execute};
 use crate::cli::run_options::ids_of;
 use crate::cli::shared::signals::Signals;
+use crate::cli::store_argument::is_store;
 use crate::cli::{fail, hunt, print, print_results};
 use crate::exit::Exit;
 
-/// Minimise a violation to a small scenario or a short fault schedule
+/// Minimise a violation to a short fault schedule or a small scenario
 ///
-/// Without RUN, searches the simulator for a violation, and writes the smallest scenario file that
-/// still reproduces it. With RUN, repeats that run on real processes with fewer and fewer faults,
-/// and prints the shortest fault schedule that reproduced the violation.
+/// A run on real processes needs only RUN, and perhaps --time-budget. It is repeated with fewer and
+/// fewer faults, and the shortest schedule that reproduced the violation is printed.
+///
+/// All other options are for the simulator. It is searched for a violation, and the smallest scenario
+/// file that still reproduces that is written.
 #[derive(Debug, Args)]
 pub(in crate::cli) struct ShrinkArguments {
-    /// Directory of a run on real processes, such as runs/latest
-    #[arg(value_name = "RUN", conflicts_with_all = ids_of::<SettingsArguments>(), conflicts_with_all = ["scenario", "tries", "out"])]
+    /// Directory of a run on real processes, such as runs/latest. A built-in store here is the same as
+    /// --store
+    #[arg(value_name = "RUN", conflicts_with_all = ["store", "scenario"])]
     run: Option<PathBuf>,
     /// With RUN, stop starting new runs after this time. Default: 5m
     #[arg(long, value_name = "TIME", requires = "run", value_parser = parse_duration)]
@@ -49,10 +53,10 @@ pub(in crate::cli) struct ShrinkArguments {
     #[command(flatten)]
     settings: SettingsArguments,
     /// Shrink the scenario in this file
-    #[arg(long, value_name = "FILE", conflicts_with_all = ids_of::<SettingsArguments>())]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ids_of::<SettingsArguments>(), help_heading = "Simulation")]
     scenario: Option<PathBuf>,
     /// Stop after about this many scenarios
-    #[arg(long, value_name = "N", default_value_t = 5_000)]
+    #[arg(long, value_name = "N", default_value_t = 5_000, help_heading = "Simulation")]
     tries: usize,
     /// Output file for the minimised scenario. Default: STORE-BUG-SEED.toml
     #[arg(long, value_name = "FILE", help_heading = "Output")]
@@ -63,6 +67,26 @@ pub(in crate::cli) struct ShrinkArguments {
 }
 
 impl ShrinkArguments {
+    /// Moves a store in the place of the run to `--store`. Otherwise checks that the `given` options
+    /// apply to a run.
+    pub(in crate::cli) fn take_store_argument(&mut self, given: &[&Arg]) -> anyhow::Result<()> {
+        let Some(run) = &self.run else { return Ok(()) };
+        if let Some(store) = run.to_str().filter(|name| !run.is_dir() && is_store(name)) {
+            self.settings.options.store.push(store.to_owned());
+            self.run = None;
+            return Ok(());
+        }
+        let for_runs = ["run", "time_budget", "json", "verbose", "quiet"];
+        match given.iter().find(|option| !for_runs.contains(&option.get_id().as_str())) {
+            Some(option) => Err(anyhow!(
+                "--{} cannot be used with the run {}: it is for the simulator",
+                option.get_long().unwrap_or_default(),
+                run.display()
+            )),
+            None => Ok(()),
+        }
+    }
+
     /// Returns an error message if the minimised scenario must not be written to `file`.
     fn overwrite_error(&self, file: &Path) -> Option<String> {
         let input = self.scenario.as_ref().and_then(|input| input.canonicalize().ok());
