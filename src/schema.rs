@@ -54,6 +54,14 @@ fn plan_file_schema() -> Schema {
     let number = json!({ "description": "The number of the file's format.", "type": "integer", "minimum": 0 });
     if let Some(properties) = schema.get_mut("properties") {
         properties[FormatNumber::KEY] = number;
+        properties["store_file"] = json!({
+            "description": "The place of the store file in its Git repository, by which a copy of the plan finds it.",
+            "type": "object",
+            "properties": {
+                "written_as": { "description": "The path in `store`. If that differs, this table is ignored.", "type": "string" },
+                "in_repository": { "description": "The path from the root of the repository.", "type": "string" },
+            },
+        });
     }
     schema
 }

@@ -1,5 +1,7 @@
 //! `rashomon test`: executes one run against a store and prints the verdict.
 
+use std::time::Instant;
+
 use clap::Args;
 use rashomon_builtin::settings::parse_store;
 use rashomon_harness::plan::Plan;
@@ -17,8 +19,11 @@ use crate::exit::Exit;
 /// Run a cluster, inject faults, and check the client history
 #[derive(Clone, Debug, Args)]
 pub(super) struct TestArguments {
+    /// The same as --store
+    #[arg(value_name = "STORE", conflicts_with = "store")]
+    pub(super) store_argument: Option<String>,
     #[command(flatten)]
-    options: RunOptions,
+    pub(super) options: RunOptions,
     /// Record every node's events with vector clocks, for `rashomon trace`
     #[arg(long, help_heading = "Output")]
     trace_nodes: bool,
@@ -67,6 +72,7 @@ pub(super) fn run(arguments: &TestArguments) -> Exit {
 
 /// Simulates `plan` with the store's settings of a live run, and reports it like one.
 fn simulate(plan: &Plan, output: &LiveRunOptions) -> Exit {
+    let started = Instant::now();
     let mut run =
         match sim::as_latest(Some(&output.out), || run_plan(&Stores, plan, Tuning::Default)) {
             Ok(run) => run,
@@ -75,7 +81,14 @@ fn simulate(plan: &Plan, output: &LiveRunOptions) -> Exit {
     run.judged.results.reproduce = plan.command() + " --sim";
     let saved = sim::save_run(&mut run, Some(&output.out), false);
     let (directory, verdict) = (RunDir::open(&run.judged.results.run), run.judged.results.verdict);
-    report_run(run.judged, saved != Exit::Valid, saved.worst(verdict.into()), &directory, output)
+    report_run(
+        run.judged,
+        saved != Exit::Valid,
+        saved.worst(verdict.into()),
+        &directory,
+        started,
+        output,
+    )
 }
 
 #[cfg(test)]
@@ -210,8 +223,9 @@ mod tests {
         let file = tempfile::NamedTempFile::new().expect("a file");
         std::fs::write(file.path(), toml::to_string_pretty(&plan).expect("a text"))
             .expect("written");
-        let (_, read, _) = crate::cli::again::read_plan(file.path(), None, &mut "runs".into())
-            .expect("the plan is accepted");
+        let (_, read, _) =
+            crate::cli::again::repetition::read_plan(file.path(), None, &mut "runs".into())
+                .expect("the plan is accepted");
         assert_eq!(read, plan);
         let throttled = plan_from_command("rashomon test --store etcd --nemesis cpu");
         assert_eq!(throttled.faults.kinds().to_string(), "cpu");

@@ -27,6 +27,7 @@ use rashomon_search::triage::record::{Cell, Ending, Record};
 use super::Environment;
 use super::jobs::{Job, JobKind, build_live_run_plan};
 use super::limits::CampaignLimits;
+use super::live::Purpose;
 use super::records::record_with_error;
 use super::virtual_time::Repeated;
 
@@ -197,6 +198,9 @@ impl<'a> CampaignExecutor<'a> {
     /// instead.
     fn execute_run(&self, slot: Slot, log: &(dyn Fn(&Entry) + Sync)) -> Option<Line> {
         let Job { part, work } = &self.jobs[slot.part];
+        if !self.environment.observer.prepare_run(&part.cell) {
+            return None;
+        }
         let started = Instant::now();
         // A panic in one run must not abort the others.
         let run = catch_unwind(AssertUnwindSafe(|| match work {
@@ -205,7 +209,7 @@ impl<'a> CampaignExecutor<'a> {
             JobKind::Compared(run) => run(slot.seed, &self.environment),
             JobKind::Live(store, request) => {
                 match build_live_run_plan(&**store, request, slot.seed) {
-                    Ok(plan) => self.run_with_evidence(&part.cell, &**store, &plan),
+                    Ok(plan) => self.run_with_evidence(&part.cell, &**store, &plan, Purpose::Seed),
                     Err(error) => Some(
                         record_with_error(
                             &part.cell,
@@ -217,6 +221,9 @@ impl<'a> CampaignExecutor<'a> {
                         .into(),
                     ),
                 }
+            }
+            JobKind::Repeated(job) => {
+                self.run_with_evidence(&part.cell, &*job.store, &job.plan, Purpose::Repetition(job))
             }
             JobKind::Hunt(hunter) => {
                 hunter.run_and_minimise(self, &part.cell, slot.seed, log);

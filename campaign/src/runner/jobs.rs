@@ -30,6 +30,7 @@ use rashomon_search::triage::record::Cell;
 
 use super::Environment;
 use super::limits::{CampaignLimits, jobs_within_file_limit};
+use super::repeated::RepeatedPlan;
 use super::simulated::SimulatedJob;
 
 /// One combination of store, workload and faults, which is run once per seed.
@@ -71,6 +72,8 @@ pub enum JobKind {
     Custom(Box<RunSeed>),
     /// Runs on real processes.
     Live(Arc<dyn System>, Box<Request>),
+    /// Runs of one plan on real processes.
+    Repeated(Box<RepeatedPlan>),
     /// Runs on real processes, with a workload and faults that `rashomon hunt` chooses for each
     /// seed.
     Hunt(Box<Hunter>),

@@ -19,6 +19,7 @@ use tokio::sync::watch;
 
 use super::executor::CampaignExecutor;
 use super::records::{record_with_error, record_with_verdict};
+use super::repeated::RepeatedPlan;
 
 /// Interval at which a run is checked for a reason to stop it.
 const STOP_POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -30,6 +31,8 @@ pub(super) enum Purpose<'a> {
     Seed,
     /// A hunt or a minimiser has chosen it, and may end it early.
     Trial(EarlyEnd<'a>),
+    /// It repeats a stored plan.
+    Repetition(&'a RepeatedPlan),
 }
 
 /// An attempt at a run that ended without a verdict.
@@ -51,6 +54,7 @@ impl CampaignExecutor<'_> {
         cell: &Cell,
         system: &dyn System,
         plan: &Plan,
+        purpose: Purpose<'_>,
     ) -> Option<Line> {
         let mut evidence = None;
         let mut review = |run: &RunDir, results: &Results, record: &mut Record| {
@@ -60,7 +64,7 @@ impl CampaignExecutor<'_> {
             evidence.measures_mut().supported = profile.map(|profile| profile.faults);
             self.limits.keep_valid
         };
-        let record = self.run_live(cell, system, plan, Purpose::Seed, &mut review)?;
+        let record = self.run_live(cell, system, plan, purpose, &mut review)?;
         Some(Line { record, evidence })
     }
 
@@ -141,13 +145,8 @@ impl CampaignExecutor<'_> {
     ) -> Result<Option<Judged>, FailedAttempt> {
         let finished = match (purpose, self.virtual_runs(plan)) {
             (Purpose::Seed, Some(runs)) => self.simulate_and_repeat(&runs, directory),
-            (Purpose::Trial(_), Some(runs)) => runs.run(directory),
-            (Purpose::Seed, None) => {
-                self.run_in_real_time(system, plan, EarlyEnd::default(), directory)
-            }
-            (Purpose::Trial(early_end), None) => {
-                self.run_in_real_time(system, plan, early_end, directory)
-            }
+            (_, Some(runs)) => runs.run(directory),
+            (_, None) => self.run_in_real_time(system, plan, purpose, directory),
         };
         let Finished { judged, failure, .. } = match finished {
             Ok(finished) => finished,
@@ -173,9 +172,16 @@ impl CampaignExecutor<'_> {
         &self,
         system: &dyn System,
         plan: &Plan,
-        early_end: EarlyEnd<'_>,
+        purpose: Purpose<'_>,
         directory: &RunDir,
     ) -> Result<Finished, RunnerError> {
+        let (early_end, waiver) = match purpose {
+            Purpose::Seed => (EarlyEnd::default(), None),
+            Purpose::Trial(early_end) => (early_end, None),
+            Purpose::Repetition(job) => {
+                (EarlyEnd { at_violation: job.until_violation, is_done: None }, job.waiver)
+            }
+        };
         let (sender, stop) = watch::channel(false);
         let stop_when_done = async {
             while !self.is_stopped() && !early_end.is_done.is_some_and(|is_done| is_done(directory))
@@ -187,7 +193,7 @@ impl CampaignExecutor<'_> {
         };
         let runner =
             Runner::new(system, plan).stop_on(stop).until_violation(early_end.at_violation);
-        let runner = runner.sharing(&self.delays, early_end.is_done.is_some());
+        let runner = runner.sharing(&self.delays, early_end.is_done.is_some()).waive(waiver);
         let run = runner.recovery_timeout(self.limits.recovery_timeout).run(directory);
         self.environment.runtime.block_on(async {
             tokio::select! {

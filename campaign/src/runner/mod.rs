@@ -11,6 +11,7 @@
 //! | `directory` | opens the log, and sets aside the files of superseded runs |
 //! | `executor` | runs a shard in parallel, and logs each run |
 //! | `live` | one run on real processes |
+//! | `repeated` | the job that repeats a stored plan |
 //! | `simulated` | the interface to the simulator |
 //! | `virtual_time` | one run of a Rust library in virtual time, and the repetitions of its violation |
 //! | `minimised` | minimises one simulated run of each kind, and stores the result |
@@ -32,6 +33,7 @@ pub mod minimised;
 mod minimised_schedule;
 pub mod page;
 pub mod records;
+pub mod repeated;
 pub mod reported;
 pub mod simulated;
 pub mod stored;
@@ -62,6 +64,11 @@ pub struct Environment<'a> {
 pub trait Observer: Sync {
     /// Called for each run that is not repeated, because the log already has its verdict.
     fn run_skipped(&self, _record: &Record) {}
+
+    /// Called before each run. Returns whether it is still needed.
+    fn prepare_run(&self, _cell: &Cell) -> bool {
+        true
+    }
 
     /// Called for each run that finishes, after its known issues have been waived.
     fn run_finished(&self, _record: &Record) {}

@@ -13,6 +13,7 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::location::StoreFileLocation;
 use super::{Plan, models};
 use crate::directory::run_dir::RunDir;
 use crate::migrate::{self, FormatNumber};
@@ -28,8 +29,19 @@ struct Keys {
     format_number: FormatNumber,
     #[serde(flatten)]
     plan: Plan,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    store_file: Option<StoreFileLocation>,
     #[serde(flatten, skip_serializing)]
     unknown: BTreeMap<String, IgnoredAny>,
+}
+
+impl Keys {
+    fn read(path: &Path) -> Result<Self, PlanFileError> {
+        // Serde reports no line number for errors in flattened fields, so parse the plan on its own
+        // first.
+        read_plan_toml::<Plan>(path)?;
+        read_plan_toml(path)
+    }
 }
 
 /// An error reading a `plan.toml`.
@@ -52,10 +64,20 @@ impl Plan {
     /// # Errors
     /// Fails if the file cannot be read or is not a valid plan.
     pub fn read(path: &Path) -> Result<(Self, Vec<String>), PlanFileError> {
-        // Serde reports no line number for errors in flattened fields, so parse the plan on its own
-        // first.
-        read_plan_toml::<Plan>(path)?;
-        let Keys { plan, unknown, .. } = read_plan_toml(path)?;
+        let Keys { plan, unknown, .. } = Keys::read(path)?;
+        Ok((plan, unknown.into_keys().collect()))
+    }
+
+    /// Like [`read`](Self::read), for a plan that has been copied out of its run. If it is in a Git
+    /// repository that has its store file, the plan names that file.
+    ///
+    /// # Errors
+    /// Fails if the file cannot be read or is not a valid plan.
+    pub fn read_copy(path: &Path) -> Result<(Self, Vec<String>), PlanFileError> {
+        let Keys { mut plan, store_file, unknown, .. } = Keys::read(path)?;
+        if let Some(store) = store_file.and_then(|file| file.relocate(&plan.store, path)) {
+            plan.store = store;
+        }
         Ok((plan, unknown.into_keys().collect()))
     }
 
@@ -64,8 +86,12 @@ impl Plan {
     /// # Errors
     /// Fails if the file cannot be written.
     pub fn write(&self, directory: &RunDir) -> io::Result<()> {
-        let keys =
-            Keys { format_number: FormatNumber, plan: self.clone(), unknown: BTreeMap::new() };
+        let keys = Keys {
+            format_number: FormatNumber,
+            plan: self.clone(),
+            store_file: StoreFileLocation::of(&self.store),
+            unknown: BTreeMap::new(),
+        };
         fs::write(directory.plan(), toml::to_string_pretty(&keys).map_err(io::Error::other)?)
     }
 }

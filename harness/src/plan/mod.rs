@@ -2,6 +2,7 @@
 
 pub(crate) mod client_flags;
 pub(crate) mod file;
+mod location;
 pub(crate) mod models;
 pub(crate) mod profile;
 

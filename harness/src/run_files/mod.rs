@@ -13,5 +13,6 @@ pub mod logs;
 pub mod messages;
 pub mod node_data;
 pub mod redaction;
+pub mod start_watch;
 pub mod transcript;
 pub mod version;

@@ -106,6 +106,7 @@ impl Sent {
 
 /// Records a statement or request of the current operation or admin action.
 pub fn note(request: impl fmt::Display) {
+    super::start_watch::on_request(|| truncated(&request, MAX_REQUEST_BYTES));
     let _ = SENT.try_with(|sent| {
         let Exchange { requests, response } = &mut *sent.lock();
         if requests.len() == MAX_REQUESTS {
@@ -118,6 +119,7 @@ pub fn note(request: impl fmt::Display) {
 
 /// Records the response to the latest [request](note).
 pub fn note_response(response: impl fmt::Display) {
+    super::start_watch::on_response(|| truncated(&response, MAX_REQUEST_BYTES));
     let _ =
         SENT.try_with(|sent| sent.lock().response = Some(truncated(&response, MAX_REQUEST_BYTES)));
 }

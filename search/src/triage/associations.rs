@@ -21,7 +21,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use rashomon_checker::internal::common::sort;
 use rashomon_harness::internal::directory::store_name::as_given;
 use rashomon_harness::internal::judge::fault_kinds::Kinds;
-use rashomon_harness::internal::judge::violation::Violation;
 use serde::{Deserialize, Serialize};
 
 use super::evidence::Evidence;
@@ -146,11 +145,8 @@ fn conditions(run: &Run<'_>, nodes: Option<u16>, uses_evidence: bool) -> Option<
 
 /// Returns what identifies the violations of `run` without regard to its faults and settings.
 fn symptoms(run: &Run<'_>) -> BTreeSet<String> {
-    let Some(evidence) = run.evidence else {
-        return run.record.kind.iter().map(ToString::to_string).collect();
-    };
-    let keys = BTreeSet::from_iter(evidence.counted().filter_map(Violation::key));
-    if keys.is_empty() { evidence.counted().map(Violation::guarantee).collect() } else { keys }
+    let of_record = || run.record.kind.iter().map(ToString::to_string).collect();
+    run.evidence.map_or_else(of_record, Evidence::symptoms)
 }
 
 /// Returns whether two cells test the same store and planted bug, with any settings.

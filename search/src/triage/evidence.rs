@@ -1,6 +1,7 @@
 //! What a campaign or hunt keeps of one run in order to identify its violations later.
 
 use std::borrow::Borrow;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rashomon_checker::internal::history::read::read_file;
@@ -225,6 +226,12 @@ impl Evidence {
     pub(crate) fn is_baseline(&self, record: &Record) -> bool {
         (record.ending == Ending::Valid || record.untested)
             && self.waivers().all(|it| *it == Waiver::expected())
+    }
+
+    /// Returns what identifies the violations without regard to the run's faults and settings.
+    pub fn symptoms(&self) -> BTreeSet<String> {
+        let keys: BTreeSet<String> = self.counted().filter_map(Violation::key).collect();
+        if keys.is_empty() { self.counted().map(Violation::guarantee).collect() } else { keys }
     }
 
     /// Returns the violations that are not waived.

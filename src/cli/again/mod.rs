@@ -1,46 +1,62 @@
-//! `rashomon again`: repeats a run from its directory.
+//! `rashomon again`: repeats runs and plans.
+//!
+//! | module | purpose |
+//! |---|---|
+//! | `sources` | finds the runs and plans that the arguments name |
+//! | `repetition` | reads one of them, with its saved files |
+//! | `change` | makes the old or the new version of its store |
+//! | `suite` | executes several runs |
+//! | `regression`, `proof` | judge those runs |
 
-mod repeat;
+mod change;
+mod proof;
+mod regression;
+pub(super) mod repetition;
+mod sources;
+mod suite;
 
 use std::path::{self, Path, PathBuf};
-use std::{env, fs};
 
 use anyhow::{anyhow, bail};
 use clap::Args;
 use rashomon_campaign::internal::options::RecoveryTimeout;
 use rashomon_checker::consistency::Clocks;
-use rashomon_checker::internal::common::text::one_line;
-use rashomon_harness::internal::migrate;
 use rashomon_harness::internal::plan::file::PlanFileError;
 use rashomon_harness::internal::planning::capabilities::Capabilities;
-use rashomon_harness::internal::run_files::inputs::restoring::{RestoreOptions, restore_with};
-use rashomon_harness::plan::Plan;
-use rashomon_harness::plan::WorkloadName;
-use rashomon_harness::results::Results;
-use rashomon_harness::run::run_dir::RunDir;
 use rashomon_simulator::internal::search::replay::Stored;
 
-use self::repeat::repeat_until_violation;
 use super::shared::live_run::{LiveRunOptions, execute_plan};
-use super::shared::system::{SelectedStore, change_directory, enter_sandbox};
+use super::shared::system::{change_directory, enter_sandbox};
 use super::{fail, print_error, sim};
 use crate::compare::saved::SavedComparison;
 use crate::exit::Exit;
+use change::Change;
+use proof::{Proof, VERSIONS};
+use regression::Regression;
+use repetition::{Repetition, print_commands_to_be_executed, require_selectable_store};
+use sources::Source;
 
-/// Name of the file from which a simulated run is replayed.
-const SCENARIO_FILE: &str = "scenario.toml";
-
-/// Repeat an earlier run with the same settings and seed
+/// Repeat earlier runs with the same settings and seeds, or prove a fix
+///
+/// Several runs or plans get one summary, one exit code and one JUnit file. With --new, the old and
+/// the new version of the store take turns until their failures show whether a bug is fixed.
 #[derive(Debug, Args)]
 pub(super) struct AgainArguments {
-    /// Directory of the run, such as runs/latest, or a plan.toml file. A plan.toml always runs on
-    /// real processes
-    #[arg(value_name = "RUN")]
-    run: PathBuf,
-    /// Repeat a live run up to N times, and stop at the first violation. Valid runs are deleted,
-    /// except the last
+    /// Directory of a run, such as runs/latest, a plan.toml file, or a directory of runs or plans. A
+    /// plan always runs on real processes
+    #[arg(value_name = "RUN", required = true)]
+    paths: Vec<PathBuf>,
+    /// Repeat each live run up to N times, and stop at its first violation. Valid runs are deleted,
+    /// except the last. Default: 1, or with --new, 100 runs of each version
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     repeat: Option<u32>,
+    /// The fixed version: a binary, NAME=PATH for one of several, or a setting of the store such as
+    /// sync=true. May be given several times
+    #[arg(long, value_name = "VERSION")]
+    new: Vec<Change>,
+    /// The version with the bug, written like --new. Default: the store of the run
+    #[arg(long, value_name = "VERSION", requires = "new")]
+    old: Vec<Change>,
     /// Use the file at PATH in place of the run's binary with this file name, as in
     /// etcd=/opt/fixed/etcd. May be given several times
     #[arg(long = "binary", value_name = "NAME=PATH", value_parser = parse_binary)]
@@ -69,194 +85,142 @@ fn parse_binary(text: &str) -> Result<(String, PathBuf), String> {
 }
 
 pub(super) fn run(arguments: &AgainArguments) -> Exit {
-    let run = &arguments.run;
-    if let Some(error) = reject_comparison_directory(run) {
-        return fail(Exit::Usage, &*error);
-    }
-    let (directory, file) = match run.is_dir() {
-        true => (RunDir::open(run), RunDir::open(run).plan()),
-        false => (RunDir::open(run.with_file_name(".")), run.clone()),
-    };
-    let is_compared = SavedComparison::is_in(&directory.path().join(".."));
-    let scenario = run.join(SCENARIO_FILE);
-    let saved = (run.is_dir() || directory.history().exists()).then_some(&directory);
-    let changes_inputs = arguments.saved_scripts || !arguments.binaries.is_empty();
-    let misuse = match (scenario.is_file(), saved) {
-        (true, _) if changes_inputs || arguments.repeat.is_some() => Some(
-            "--repeat, --binary and --saved-scripts need a live run; a simulated one repeats exactly",
-        ),
-        (true, _) if arguments.output.known.is_given() || arguments.output.junit.is_some() => {
-            Some("--known and --junit need a live run; use `campaign --sim` for simulated ones")
-        }
-        (true, _) if arguments.clocks.is_some() => Some(
-            "--clocks needs a live run; a simulated one repeats exactly, so pass it to `rashomon check`",
-        ),
-        (false, None) if changes_inputs => Some(
-            "--binary and --saved-scripts need the directory of a run; edit `store` in the plan instead",
-        ),
-        _ => None,
-    };
-    if let Some(message) = misuse {
-        return fail(Exit::Usage, &*anyhow!(message));
-    }
-    if scenario.is_file() {
-        let LiveRunOptions { out, json, until_violation, .. } = arguments.output.clone();
-        if until_violation || arguments.recovery.timeout.is_some() {
-            print_stderr!("warning: --until-violation and --recovery-timeout need a live run");
-        }
-        if let Err(error) = require_selectable_store(&directory) {
-            return fail(Exit::Usage, &*error);
-        }
-        return match Stored::of_run(&directory) {
-            Ok(stored) => sim::replay_stored_run(
-                &scenario,
-                json,
-                sim::RepeatedRun { stored, is_compared, out },
-            ),
-            Err(error) => {
-                print_error(
-                    &error,
-                    Some("to run only the scenario file, use `rashomon sim --scenario`"),
-                );
-                Exit::Usage
-            }
-        };
-    }
-    // Reading the plan may change the working directory.
-    let (mut output, is_simulated) = (arguments.output.clone(), was_simulated(&directory));
-    output.junit = output.junit.map(|file| path::absolute(&file).unwrap_or(file));
-    let mut options = RestoreOptions::default();
-    options.binaries.clone_from(&arguments.binaries);
-    options.prefers_saved_scripts = arguments.saved_scripts;
-    let (mut store, mut stored, warnings) =
-        match read_plan_with(&file, saved, &mut output.out, options) {
-            Ok(read) => read,
-            Err(error) => {
-                let hint = "name the directory of a run, such as runs/latest";
-                print_error(&*error, error.is::<PlanFileError>().then_some(hint));
-                return Exit::Usage;
-            }
-        };
-    if arguments.no_confine {
-        store = match store.without_confinement() {
-            Ok(store) => store,
+    let found = sources::find(&arguments.paths);
+    let sources =
+        match found.and_then(|sources| check_options(arguments, &sources).map(|()| sources)) {
+            Ok(sources) => sources,
             Err(error) => return fail(Exit::Usage, &*error),
         };
-        stored.store = store.0.name();
+    if let Some(scenario) = sources[0].scenario() {
+        return replay_simulation(&sources[0], &scenario, arguments);
     }
-    if let Some(clocks) = arguments.clocks {
-        stored.state_clocks(clocks);
-    }
-    let plan = &stored;
+    // A plan may need another working directory.
+    let mut output = arguments.output.clone();
+    output.junit = output.junit.map(|file| path::absolute(&file).unwrap_or(file));
+    let plans = match read_plans(&sources, arguments, &mut output.out) {
+        Ok(plans) => plans,
+        Err(error) => {
+            let hint = "name the directory of a run, such as runs/latest";
+            print_error(&*error, error.is::<PlanFileError>().then_some(hint));
+            return Exit::Usage;
+        }
+    };
     // Print warnings only inside the sandbox. Entering it re-executes the command, so anything
     // printed earlier would appear twice.
-    enter_sandbox(&[&*store.0], plan.faults.needs_disks(), &output.out).unwrap_or_else(|| {
-        warnings.iter().for_each(|warning| print_stderr!("warning: {warning}"));
-        if is_simulated {
-            print_stderr!(
-                "warning: the original run was simulated, but this one uses real processes, so the verdict may differ; \
-             to repeat the simulation, name a run directory that contains {SCENARIO_FILE}"
-            );
+    let stores: Vec<_> = plans.iter().map(|plan| &*plan.store.0).collect();
+    let needs_disks = plans.iter().any(|repetition| repetition.plan.faults.needs_disks());
+    if let Some(exit) = enter_sandbox(&stores, needs_disks, &output.out) {
+        return exit;
+    }
+    let executed = execute(&sources[0], &plans, arguments, &output);
+    executed.unwrap_or_else(|error| fail(Exit::Infrastructure, &*error))
+}
+
+/// Checks that the options apply to all `sources`.
+fn check_options(arguments: &AgainArguments, sources: &[Source]) -> anyhow::Result<()> {
+    let changes_inputs = arguments.saved_scripts || !arguments.binaries.is_empty();
+    let is_proof = !arguments.new.is_empty();
+    if is_proof && sources.len() > 1 {
+        bail!("--new proves the fix of one bug; name one run or plan");
+    }
+    for source in sources {
+        let misuse = match (source.scenario(), source.run()) {
+            (Some(_), _) if sources.len() > 1 => {
+                bail!("{} is a simulated run; repeat it alone", source.0.display());
+            }
+            (Some(_), _) if changes_inputs || is_proof || arguments.repeat.is_some() => {
+                "--repeat, --new, --binary and --saved-scripts need a live run; a simulated one repeats exactly"
+            }
+            (Some(_), _)
+                if arguments.output.known.is_given() || arguments.output.junit.is_some() =>
+            {
+                "--known and --junit need a live run; use `campaign --sim` for simulated ones"
+            }
+            (Some(_), _) if arguments.clocks.is_some() => {
+                "--clocks needs a live run; a simulated one repeats exactly, so pass it to `rashomon check`"
+            }
+            (None, None) if changes_inputs => {
+                "--binary and --saved-scripts need the directory of a run; edit `store` in the plan instead"
+            }
+            _ => continue,
+        };
+        return Err(anyhow!(misuse));
+    }
+    Ok(())
+}
+
+fn replay_simulation(source: &Source, scenario: &Path, arguments: &AgainArguments) -> Exit {
+    let LiveRunOptions { out, json, until_violation, .. } = arguments.output.clone();
+    if until_violation || arguments.recovery.timeout.is_some() {
+        print_stderr!("warning: --until-violation and --recovery-timeout need a live run");
+    }
+    let directory = source.directory();
+    if let Err(error) = require_selectable_store(&directory) {
+        return fail(Exit::Usage, &*error);
+    }
+    let is_compared = SavedComparison::is_in(&directory.path().join(".."));
+    match Stored::of_run(&directory) {
+        Ok(stored) => {
+            sim::replay_stored_run(scenario, json, sim::RepeatedRun { stored, is_compared, out })
         }
-        print_commands_to_be_executed(&store, plan.workload);
+        Err(error) => {
+            let hint = "to run only the scenario file, use `rashomon sim --scenario`";
+            print_error(&error, Some(hint));
+            Exit::Usage
+        }
+    }
+}
+
+/// Returns the plan of each of `sources`, or the two versions of a proof.
+fn read_plans(
+    sources: &[Source],
+    arguments: &AgainArguments,
+    out: &mut PathBuf,
+) -> anyhow::Result<Vec<Repetition>> {
+    let mut plans = Vec::new();
+    if arguments.new.is_empty() {
+        for source in sources {
+            plans.push(Repetition::read(source, arguments, &[], out)?);
+        }
+    } else {
+        for (name, changes) in VERSIONS.into_iter().zip([&arguments.old, &arguments.new]) {
+            let version = Repetition::read(&sources[0], arguments, changes, out)?;
+            plans.push(Repetition { name: name.into(), ..version });
+        }
+    }
+    let capabilities = |it: &Repetition| Capabilities::of(&*it.store.0, Some(it.plan.nodes)).ok();
+    Capabilities::check_together(&plans.iter().filter_map(capabilities).collect::<Vec<_>>())?;
+    Ok(plans)
+}
+
+/// Runs `plans`, of which the first comes from `source`.
+fn execute(
+    source: &Source,
+    plans: &[Repetition],
+    arguments: &AgainArguments,
+    output: &LiveRunOptions,
+) -> anyhow::Result<Exit> {
+    for (index, Repetition { name, store, plan, warnings, .. }) in plans.iter().enumerate() {
+        let subject = if plans.len() > 1 { format!("{name}: ") } else { String::new() };
+        warnings.iter().for_each(|warning| print_stderr!("warning: {subject}{warning}"));
+        let is_alike = |earlier: &Repetition| {
+            earlier.plan.store == plan.store && earlier.plan.workload == plan.workload
+        };
+        if !plans[..index].iter().any(is_alike) {
+            print_commands_to_be_executed(store, plan.workload);
+        }
+    }
+    if !arguments.new.is_empty() {
+        let proof = Proof::new(source.run().as_ref(), arguments.repeat);
+        return suite::run(plans, proof, arguments, output);
+    }
+    if let ([only], None) = (plans, arguments.repeat) {
+        change_directory(&only.working_directory)?;
         let timeout = arguments.recovery.timeout;
-        let capabilities = Capabilities::of(&*store.0, Some(plan.nodes)).ok();
-        let waiver = capabilities.filter(|_| is_compared).and_then(|it| it.comparison_waiver(plan));
-        let execute = || execute_plan(&*store.0, plan, &output, |runner| runner.recovery_timeout(timeout).waive(waiver));
-        arguments.repeat.map_or_else(execute, |limit| repeat_until_violation(limit, &output.out, output.junit.as_deref(), execute))
-    })
-}
-
-/// Returns an error if the store of `run` exists only in the user's own program.
-fn require_selectable_store(run: &RunDir) -> anyhow::Result<()> {
-    let results = Results::read(run).ok().flatten();
-    let Some(command) = results.as_ref().and_then(Results::own_program_command) else {
-        return Ok(());
-    };
-    let problem = "the store is part of the program that recorded this run";
-    Err(anyhow!("{problem}; repeat it with `{command}`"))
-}
-
-fn was_simulated(run: &RunDir) -> bool {
-    let results = || Results::read(run).ok().flatten();
-    run.path().join(SCENARIO_FILE).is_file()
-        || results().is_some_and(|it| migrate::results::was_simulated(&it.reproduce))
-}
-
-/// Prints the commands or binaries that the run is about to execute, because the run directory may
-/// come from someone else.
-pub(super) fn print_commands_to_be_executed(store: &SelectedStore, workload: WorkloadName) {
-    let inputs = store.0.inputs();
-    let mut commands = inputs.commands;
-    if commands.is_empty() {
-        commands.extend(inputs.programs.iter().map(|program| program.display().to_string()));
+        return Ok(execute_plan(&*only.store.0, &only.plan, output, |runner| {
+            runner.recovery_timeout(timeout).waive(only.waiver)
+        }));
     }
-    commands
-        .extend(workload.spelled_out_commands().and(workload.commands()).map(ToString::to_string));
-    if !commands.is_empty() {
-        print_stderr!("note: this run executes these commands, with your permissions:");
-        commands.iter().for_each(|command| print_stderr!("  {}", one_line(command)));
-    }
-}
-
-/// Returns an error if `directory` holds the output of `rashomon compare`. Such a directory has one
-/// run per store, and `again` repeats only one run.
-fn reject_comparison_directory(directory: &Path) -> Option<anyhow::Error> {
-    if !SavedComparison::is_in(directory) {
-        return None;
-    }
-    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
-    let is_run =
-        |run: &PathBuf| run.join(SCENARIO_FILE).is_file() || RunDir::open(run).plan().is_file();
-    let first = entries.map(|entry| entry.path()).filter(is_run).min();
-    let example = first.map_or(String::new(), |run| format!(", such as {}", run.display()));
-    Some(anyhow!("{} is a comparison; repeat one of its runs{example}", directory.display()))
-}
-
-/// Reads and validates the plan in `file`. Paths in the plan are replaced by the copies of the
-/// input files that were saved in the directory `run`. Returns the store, the plan and any
-/// warnings.
-///
-/// If the store needs the original working directory, this makes `out` absolute and changes to that
-/// directory. Saved scripts are unpacked in `out`.
-pub(super) fn read_plan(
-    file: &Path,
-    run: Option<&RunDir>,
-    out: &mut PathBuf,
-) -> anyhow::Result<(SelectedStore, Plan, Vec<String>)> {
-    read_plan_with(file, run, out, RestoreOptions::default())
-}
-
-fn read_plan_with(
-    file: &Path,
-    run: Option<&RunDir>,
-    out: &mut PathBuf,
-    mut options: RestoreOptions,
-) -> anyhow::Result<(SelectedStore, Plan, Vec<String>)> {
-    let (mut stored, unknown_keys) = Plan::read(file)?;
-    let ignored = |key| format!("{}: the unknown key `{key}` is ignored", file.display());
-    let mut warnings: Vec<String> = unknown_keys.into_iter().map(ignored).collect();
-    if let Some(run) = run {
-        require_selectable_store(run)?;
-        options.unpack_in = Some(out.clone());
-        let restored = restore_with(run, &stored.store, &options)?;
-        if !restored.missing_binaries.is_empty() {
-            let missing = restored.missing_binaries.join("\n  ");
-            bail!("the run needs a file that it does not contain: {missing}");
-        }
-        stored.store = restored.store;
-        warnings.extend(restored.warnings);
-        let is_elsewhere =
-            |directory: &PathBuf| env::current_dir().is_ok_and(|it| it != *directory);
-        if let Some(directory) = restored.working_directory.filter(is_elsewhere) {
-            *out = path::absolute(&*out)?;
-            change_directory(&directory)
-                .map_err(|error| anyhow!("cannot change to {}: {error}", directory.display()))?;
-        }
-    }
-    let store: SelectedStore = stored.store.parse()?;
-    let in_file = |error| anyhow!("{}: {error}", file.display());
-    warnings.extend(stored.follow_nodes(&*store.0).map_err(in_file)?);
-    stored.validate(&*store.0).map_err(in_file)?;
-    Ok((store, stored, warnings))
+    let names = plans.iter().map(|plan| plan.name.clone()).collect();
+    suite::run(plans, Regression::new(names, arguments.repeat.unwrap_or(1)), arguments, output)
 }

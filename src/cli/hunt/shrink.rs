@@ -17,7 +17,7 @@ use rashomon_search::triage::known::KnownIssues;
 
 use super::format_summary;
 use super::progress::HuntProgress;
-use crate::cli::again::{print_commands_to_be_executed, read_plan};
+use crate::cli::again::repetition::{print_commands_to_be_executed, read_plan};
 use crate::cli::campaign::interrupts::InterruptibleRuntime;
 use crate::cli::campaign::{prepare_output_directory, report_failure};
 use crate::cli::shared::system::enter_sandbox;

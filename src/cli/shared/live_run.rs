@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::anyhow;
 use clap::Args;
@@ -27,6 +27,7 @@ use rashomon_search::triage::record::Ending;
 use super::known::KnownOption;
 use super::progress::Progress;
 use super::signals::Signals;
+use super::start_log;
 use crate::cli::campaign::write_junit;
 use crate::cli::setup::heal;
 use crate::cli::{
@@ -62,6 +63,8 @@ pub(crate) fn execute_plan(
     adjust: impl FnOnce(Runner<'_>) -> Runner<'_>,
 ) -> Exit {
     heal::clean_up_earlier_runs(&output.out);
+    start_log::show();
+    let started = Instant::now();
     let prepared = plan.create_directory(&output.out).map_err(|error| {
         let out = output.out.display();
         anyhow!("cannot create a run directory in {out}: {error}; choose another with --out")
@@ -79,7 +82,7 @@ pub(crate) fn execute_plan(
         let (finished, mut exit) =
             run_and_save(adjust(runner), plan, &directory, &signals, true).await;
         if let Some(Finished { judged, failure, .. }) = finished {
-            exit = report_run(judged, failure.is_some(), exit, &directory, output);
+            exit = report_run(judged, failure.is_some(), exit, &directory, started, output);
         } else {
             let why = "the run ended without a verdict";
             exit = exit.worst(write_junit(output.junit.as_deref(), &[], Ending::Unknown, why));
@@ -98,9 +101,11 @@ pub(crate) fn report_run(
     has_failed: bool,
     mut exit: Exit,
     directory: &RunDir,
+    started: Instant,
     output: &LiveRunOptions,
 ) -> Exit {
-    let checked = output.known.check(&judged.results, directory);
+    let mut checked = output.known.check(&judged.results, directory);
+    checked.line.record.seconds = started.elapsed().as_secs_f64();
     if checked.notes().next().is_some() {
         judged
             .results

@@ -7,4 +7,5 @@ pub(crate) mod progress;
 mod sandbox;
 pub(crate) mod shards;
 pub(crate) mod signals;
+pub(crate) mod start_log;
 pub(crate) mod system;

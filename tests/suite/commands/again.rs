@@ -171,7 +171,7 @@ fn a_copy_of_a_run_is_repeated_without_its_project_until_a_violation() {
 
     let again = elsewhere.rashomon(&["again", "copy", "--repeat", "5"]);
     assert_eq!(again.code(), Some(1), "{}", again.full_output());
-    assert!(again.stderr.contains("in run 3 of at most 5"), "{}", again.full_output());
+    assert!(again.stdout.contains("in run 3 of at most 5"), "{}", again.full_output());
     let runs = fs::read_dir(elsewhere.path().join("runs")).unwrap().flatten();
     assert_eq!(runs.filter(|it| it.file_name().to_string_lossy().contains("Z-")).count(), 1);
     let run = RunDir::open(elsewhere.latest_run());

@@ -109,6 +109,17 @@ pub fn restore_with(
     Ok(restored)
 }
 
+/// Returns the file names of the binaries of the run in `directory`, which
+/// [`RestoreOptions::binaries`] can replace.
+///
+/// # Errors
+/// Fails if the saved inputs are damaged.
+pub fn binaries_of(directory: &RunDir) -> io::Result<Vec<String>> {
+    let saved = SavedInputs::open(directory.path())?;
+    let programs = saved.iter().flat_map(|saved| &saved.manifest.programs);
+    Ok(programs.filter(|it| !it.is_copied && it.is_executable).map(Program::name).collect())
+}
+
 /// Checks that every replacement in `options` exists, and names one of `programs`.
 fn check_replacements(programs: &[Program], options: &RestoreOptions) -> io::Result<()> {
     let names: Vec<String> =

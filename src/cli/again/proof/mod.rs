@@ -1,0 +1,111 @@
+//! Judges a fix, from runs of the old and the new version in turn.
+
+mod tally;
+
+use std::collections::BTreeSet;
+
+use rashomon_harness::internal::text::figures::many;
+use rashomon_harness::results::Results;
+use rashomon_harness::run::run_dir::RunDir;
+use rashomon_search::triage::evidence::{Evidence, Line};
+use rashomon_search::triage::record::{Ending, Record};
+
+use super::suite::{Conclusion, Judge, worst_of};
+use tally::Tally;
+
+/// The indices of the two versions among the plans.
+const OLD: usize = 0;
+const NEW: usize = 1;
+/// Their names.
+pub(super) const VERSIONS: [&str; 2] = ["old version", "new version"];
+
+pub(super) struct Proof {
+    tally: Tally,
+    /// What identifies the bug. A plan without its run has those of the old version's first failure.
+    symptoms: BTreeSet<String>,
+    /// Whether the old version has shown the bug in the current pair.
+    has_old_failed: bool,
+    /// The number of runs in which the old version had only other violations.
+    other_failures: usize,
+    /// Whether the new version has failed, but not with the bug's symptoms.
+    has_new_symptom: bool,
+    /// The version that could not be run, and its run.
+    error: Option<(usize, Record)>,
+}
+
+impl Proof {
+    /// Prepares to prove that the violation of the `original` run is fixed, within `limit` pairs of runs.
+    pub(super) fn new(original: Option<&RunDir>, limit: Option<u32>) -> Self {
+        Proof {
+            tally: Tally::new(limit),
+            symptoms: symptoms_of(original),
+            has_old_failed: false,
+            other_failures: 0,
+            has_new_symptom: false,
+            error: None,
+        }
+    }
+}
+
+fn symptoms_of(run: Option<&RunDir>) -> BTreeSet<String> {
+    let of_run = |run: &RunDir| Some(Evidence::of_run(&Results::read(run).ok()??, run).symptoms());
+    run.and_then(of_run).unwrap_or_default()
+}
+
+impl Judge for Proof {
+    fn rounds(&self) -> u32 {
+        self.tally.limit()
+    }
+
+    fn needs(&self, _plan: usize) -> bool {
+        self.error.is_none() && !self.tally.is_finished()
+    }
+
+    fn count(&mut self, plan: usize, record: &Record, run: Option<&RunDir>) {
+        if !record.ending.is_verdict() {
+            self.error = Some((plan, record.clone()));
+            return;
+        }
+        let has_failed = record.ending == Ending::Violation;
+        let symptoms = symptoms_of(run.filter(|_| has_failed));
+        if self.symptoms.is_empty() {
+            self.symptoms.clone_from(&symptoms);
+        }
+        let has_bug = !symptoms.is_disjoint(&self.symptoms);
+        if plan == OLD {
+            self.has_old_failed = has_bug;
+            self.other_failures += usize::from(has_failed && !has_bug);
+        } else {
+            self.has_new_symptom = has_failed && !has_bug;
+            self.tally.add_pair(std::mem::take(&mut self.has_old_failed), record.ending);
+        }
+    }
+
+    fn conclude(&self, lines: &[Vec<Line>]) -> Conclusion {
+        let (verdict, why) = match &self.error {
+            Some((plan, run)) => {
+                (run.ending, format!("the {} could not be run: {}", VERSIONS[*plan], run.why))
+            }
+            None if self.has_new_symptom => {
+                (Ending::Violation, "the new version fails, with another symptom".into())
+            }
+            None => (self.tally.verdict(), self.tally.why()),
+        };
+        let mut remarks = self.tally.remarks();
+        if self.other_failures > 0 {
+            let runs = many(self.other_failures, "run");
+            remarks
+                .insert(0, format!("not counted: {runs} of the old version with another symptom"));
+        }
+        // The proof is one test case, which the failures of the old version must not fail.
+        let cases = worst_of(&lines[NEW]).map(|mut case| {
+            case.record.seconds = lines.iter().flatten().map(|line| line.record.seconds).sum();
+            if verdict != Ending::Violation {
+                (case.record.ending, case.record.why) = (verdict, why.clone());
+            }
+            case
+        });
+        let details = remarks.iter().map(|remark| format!("{remark}\n")).collect();
+        Conclusion { verdict, why, details, cases: cases.into_iter().collect() }
+    }
+}
