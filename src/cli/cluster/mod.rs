@@ -1,33 +1,38 @@
-//! `rashomon cluster up`: starts a cluster of a built-in store for manual use.
+//! `rashomon cluster up`: starts the nodes of a store for manual use.
 
+mod console;
 pub(crate) mod node;
 pub(crate) mod snapshot;
+mod steps;
 pub(crate) mod trace;
 
-use std::collections::BTreeSet;
-use std::fs;
+use std::fs::File;
+use std::io::{self, IsTerminal};
+use std::ops::ControlFlow;
+use std::os::fd::AsFd;
 use std::time::{Duration, SystemTime};
 
+use anyhow::{anyhow, bail};
 use clap::{Args, Subcommand};
 use rashomon_campaign::internal::options::parse_node_count;
+use rashomon_harness::internal::planning::inputs::inputs_of;
+use rashomon_harness::internal::system::properties::Hosting;
+use rashomon_harness::internal::workload::commands::{self, Commands};
 use rashomon_harness::plan::Plan;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_harness::system::Cluster;
-use rashomon_nemesis::{Action, FaultPlan, Node, Shutdown};
-use rashomon_stores::internal::catalogue::Store;
-use rashomon_systems::internal::builtin::cluster::address_file;
-use tokio::signal::unix::{SignalKind, signal};
-use tokio::time::timeout;
+use rashomon_nemesis::FaultPlan;
+use rustix::process::getpgrp;
+use rustix::termios::tcgetpgrp;
 
+use super::fail;
+use super::run_options::shell_command;
 use super::shared::signals::first_signal;
-use super::shared::system::SelectedStore;
-use super::{fail, print};
+use super::shared::start_log;
+use super::shared::system::{SelectedStore, enter_sandbox_with_input};
 use crate::exit::Exit;
+use console::Console;
 
-/// Interval between checks for nodes that have died.
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
-
-/// Start a cluster of a built-in store for manual use
+/// Start the nodes of a store, to try requests and faults by hand
 #[derive(Debug, Args)]
 pub(super) struct ClusterArguments {
     #[command(subcommand)]
@@ -40,115 +45,109 @@ enum ClusterCommand {
 }
 
 /// Start the nodes, print their addresses, and run until Ctrl-C
+///
+/// Reads steps such as `cut n1 | rest` from standard input, and commands such as `!curl ADDRESS`.
 #[derive(Debug, Args)]
 struct UpArguments {
-    /// Built-in store with optional settings, such as eventual:r=2,w=2. See `rashomon list stores`
+    /// The same as --store
+    #[arg(value_name = "STORE", conflicts_with = "store")]
+    store_argument: Option<SelectedStore>,
+    /// Store with optional settings, such as eventual:r=2,w=2, etcd or store.toml. See `rashomon list
+    /// stores`
     #[arg(long, default_value = "raft")]
-    store: Store,
+    store: SelectedStore,
     /// Number of nodes. Default: depends on the store
     #[arg(long, value_name = "N", value_parser = parse_node_count)]
     nodes: Option<u16>,
-    /// Bug to plant in the store, such as stale-read. See `rashomon list bugs`
+    /// Bug to plant in a built-in store, such as stale-read. See `rashomon list bugs`
     #[arg(long, value_name = "NAME")]
     bug: Option<String>,
+    /// Command to run in place of reading steps, such as bash. It has the nodes' addresses in
+    /// $RASHOMON_NODES, and the cluster stops when it ends
+    #[arg(last = true, value_name = "COMMAND")]
+    command: Vec<String>,
 }
 
 pub(super) fn run(arguments: &ClusterArguments) -> Exit {
     let ClusterCommand::Up(arguments) = &arguments.command;
-    let (store, plan) = match cluster_plan(arguments) {
-        Ok(planned) => planned,
+    let store = arguments.store_argument.as_ref().unwrap_or(&arguments.store);
+    let plan = match cluster_plan(store, arguments) {
+        Ok(plan) => plan,
         Err(error) => return fail(Exit::Usage, &*error),
     };
+    let input = match user_input().and_then(|input| enter_sandbox_with_input(&*store.0, input)) {
+        Ok(ControlFlow::Continue(input)) => input,
+        Ok(ControlFlow::Break(exit)) => return exit,
+        Err(error) => return fail(Exit::Infrastructure, &error),
+    };
+    start_log::show();
+    let command = (!arguments.command.is_empty()).then(|| shell_command(&arguments.command));
+    let running = run_until_stopped(store, &plan, command.as_deref(), input);
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
-    let result =
-        runtime.map_err(Into::into).and_then(|it| it.block_on(run_until_signal(&store, &plan)));
-    match result {
+    match runtime.map_err(Into::into).and_then(|runtime| runtime.block_on(running)) {
         Ok(()) => Exit::Valid,
         Err(error) => fail(Exit::Infrastructure, &*error),
     }
 }
 
-fn cluster_plan(arguments: &UpArguments) -> anyhow::Result<(SelectedStore, Plan)> {
-    let store: SelectedStore = arguments.store.to_string().parse()?;
+fn cluster_plan(store: &SelectedStore, arguments: &UpArguments) -> anyhow::Result<Plan> {
+    if store.0.properties().hosting == Hosting::External {
+        bail!("the nodes of {store} are already running, so there is nothing to start");
+    }
     store.check_bug(arguments.bug.as_deref())?;
     let (nodes, profile) = store.nodes_and_profile(arguments.nodes)?;
-    let plan = Plan::new(profile, nodes, 0, Duration::ZERO);
-    let faults = FaultPlan::Given(Default::default());
-    Ok((store, Plan { bug: arguments.bug.clone(), faults, ..plan }))
+    // A store is started for the user's commands without a smoke test, which may be what fails.
+    let workload = Commands::Repeated("sh".into()).workload(commands::WORKLOAD, None);
+    inputs_of(&*store.0, &[]).hide_secrets().map_err(|why| anyhow!(why))?;
+    Ok(Plan {
+        bug: arguments.bug.clone(),
+        workload,
+        faults: FaultPlan::Given(Default::default()),
+        ..Plan::new(profile, nodes, 0, Duration::ZERO)
+    })
 }
 
-/// Runs the cluster until a signal arrives, then deletes its data.
-async fn run_until_signal(store: &SelectedStore, plan: &Plan) -> anyhow::Result<()> {
-    let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().subsec_nanos();
-    let parent =
-        std::env::temp_dir().join(format!("rashomon-cluster-{}-{now}", std::process::id()));
-    // The directory is deleted afterwards, so it must not already exist.
-    fs::create_dir(&parent)?;
-    let directory =
-        RunDir::create(&parent, &RunDir::name_of_store(&plan.store), SystemTime::now())?;
-    let started = tokio::select! {
-        started = store.0.start(plan, &directory) => Some(started),
-        _ = first_signal() => None,
-    };
-    let result = match started {
-        Some(Ok(mut cluster)) => {
-            let result = tokio::select! {
-                biased;
-                _ = first_signal() => Ok(()),
-                failed = supervise(&mut *cluster, plan, &directory) => failed,
-            };
-            cluster.stop().await;
-            result
-        }
-        Some(Err(error)) => Err(error.into()),
-        None => Ok(()),
-    };
-    let _ = fs::remove_dir_all(parent);
-    result
+/// Returns standard input. A background job gets none, because reading its terminal would stop it.
+fn user_input() -> io::Result<File> {
+    let input = io::stdin();
+    if input.is_terminal() && tcgetpgrp(&input) != Ok(getpgrp()) {
+        return File::open("/dev/null");
+    }
+    Ok(input.as_fd().try_clone_to_owned()?.into())
 }
 
-/// Prints the addresses, reports each node that dies, and restarts the dead ones on SIGUSR1. Returns
-/// only after an error.
-async fn supervise(
-    cluster: &mut dyn Cluster,
+/// Runs the cluster until a signal arrives or its user has finished, then deletes its data. The logs of
+/// a failed start are kept.
+async fn run_until_stopped(
+    store: &SelectedStore,
     plan: &Plan,
-    directory: &RunDir,
+    command: Option<&str>,
+    input: File,
 ) -> anyhow::Result<()> {
-    let mut requests = signal(SignalKind::user_defined1())?;
-    loop {
-        print_addresses(plan, directory, cluster.leader().await.map(|leader| leader.node))?;
-        while timeout(POLL_INTERVAL, requests.recv()).await.is_err() {
-            for finding in cluster.take_findings() {
-                print_stderr!(
-                    "warning: {}; to restart dead nodes, run `kill -USR1 {}`",
-                    finding.message,
-                    std::process::id()
-                );
-            }
+    let mut parent = tempfile::Builder::new().prefix("rashomon-cluster-").tempdir()?;
+    let name = RunDir::name_of_store(&plan.store);
+    let directory = RunDir::create(parent.path(), &name, SystemTime::now())?;
+    let mut stop = std::pin::pin!(first_signal());
+    let mut cluster = tokio::select! {
+        biased;
+        _ = &mut stop => return Ok(()),
+        started = store.0.start(plan, &directory) => {
+            started.inspect_err(|_| parent.disable_cleanup(true))?
         }
-        let all = BTreeSet::from_iter(Node::first(plan.nodes));
-        let dead = cluster.survivors(&all).await.map_or(BTreeSet::new(), |up| &all - &up.serving);
-        // A node that does not respond may still have a process.
-        cluster.apply(&Action::Shutdown(Shutdown::Kill, dead.clone()), None, &[]).await?;
-        cluster.apply(&Action::Restart(dead), None, &[]).await?;
-    }
-}
-
-/// Prints the node addresses and example `curl` commands.
-fn print_addresses(plan: &Plan, directory: &RunDir, leader: Option<Node>) -> anyhow::Result<()> {
-    let mut text = format!("{} on {} nodes, until Ctrl-C\n\n", plan.store, plan.nodes);
-    let mut example_url = String::new();
-    for node in Node::first(plan.nodes) {
-        let address = fs::read_to_string(address_file(&directory.node(&node.to_string())))?;
-        let (url, is_leader) = (format!("http://{}", address.trim()), leader == Some(node));
-        text += &format!("{node}  {url}{}\n", if is_leader { "  leads" } else { "" });
-        if is_leader || example_url.is_empty() {
-            example_url = url;
+    };
+    let mut console =
+        Console { store: &*store.0, plan, directory: &directory, cluster: &mut *cluster, input };
+    let session = async {
+        match command {
+            Some(command) => console.run_command(command).await,
+            None => console.interact().await,
         }
-    }
-    text += &format!(
-        "\ncurl -X PUT -d '{{\"value\": 5}}' {example_url}/kv/x\ncurl {example_url}/kv/x\ncurl {example_url}/status\n"
-    );
-    print(&text);
-    Ok(())
+    };
+    let result = tokio::select! {
+        biased;
+        _ = &mut stop => Ok(()),
+        result = session => result,
+    };
+    cluster.stop().await;
+    result
 }

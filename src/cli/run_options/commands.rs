@@ -95,7 +95,7 @@ impl CommandOptions {
 }
 
 /// Returns the shell command that runs `words`. A single word is one already, unless it names a file.
-fn shell_command(words: &[String]) -> String {
+pub(in crate::cli) fn shell_command(words: &[String]) -> String {
     // `/bin/sh` may lack the `$'…'` in which `quote` puts control characters.
     let quoted = |word: &String| match quote(word) {
         plain if plain == *word => plain,

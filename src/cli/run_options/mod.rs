@@ -18,6 +18,8 @@ use clap::{ArgAction, Args, Id};
 use rashomon_campaign::internal::options::{Expectation, PlanOptions};
 use rashomon_systems::internal::registry;
 
+pub(super) use commands::shell_command;
+
 /// The store, workload, faults and limits of a run. A list has at most one item, unless the command
 /// makes its option [`repeatable`](rashomon_campaign::internal::options::repeatable).
 #[derive(Clone, Debug, Args)]

@@ -4,10 +4,12 @@
 //! The inner process's standard input is a socket to the outer process. The inner process writes
 //! one byte when it has started, so that a sandbox failure is never mistaken for its exit code. The
 //! outer process writes one byte per signal, because its direct children (`unshare` and a shell) do
-//! not forward signals.
+//! not forward signals. If the command reads the user's input, the first byte carries its descriptor.
 
-use std::io::{Read, Write};
-use std::os::fd::OwnedFd;
+use std::fs::File;
+use std::io::{self, IoSlice, IoSliceMut, IsTerminal, Read, Write};
+use std::mem::MaybeUninit;
+use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 
 use anyhow::{anyhow, bail};
@@ -21,6 +23,10 @@ use rashomon_nemesis::internal::inject::hosts::sandbox::{
 };
 use rashomon_nemesis::internal::os::tool::{Tool, can_mount_volumes};
 use rashomon_report::internal::document::look::Detail;
+use rustix::net::{
+    RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer,
+    SendAncillaryMessage, SendFlags, recvmsg, sendmsg,
+};
 use rustix::process::{Signal, getpid, kill_process};
 use tokio::process::Command;
 use tokio::signal::unix::{SignalKind, signal};
@@ -34,12 +40,18 @@ use crate::exit::Exit;
 
 /// Single-byte messages between the processes inside and outside the sandbox.
 const STARTED: u8 = b'S';
+const INPUT: u8 = b'<';
 const INTERRUPT: u8 = b'I';
 const TERMINATE: u8 = b'T';
 
 /// Re-executes the command line inside a sandbox for `stores`, and returns its exit code. Returns
-/// `None` if this process is already inside the sandbox.
-pub(super) fn enter(stores: &[&dyn System], needs_disks: bool) -> Option<Exit> {
+/// `None` if this process is already inside the sandbox. The inner process must
+/// [receive](receive_input) the user's `input` first, if there is any.
+pub(super) fn enter(
+    stores: &[&dyn System],
+    needs_disks: bool,
+    input: Option<&File>,
+) -> Option<Exit> {
     if is_inside_sandbox() {
         // Notify the process outside the sandbox that this one has started. If the write fails,
         // that process is gone, and the thread below exits this one.
@@ -49,7 +61,7 @@ pub(super) fn enter(stores: &[&dyn System], needs_disks: bool) -> Option<Exit> {
     }
     let entered = create(stores, needs_disks).and_then(|(command, _guard)| {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        runtime.block_on(run_in_sandbox(command.into()))
+        runtime.block_on(run_in_sandbox(command.into(), input))
     });
     Some(entered.unwrap_or_else(|error| {
         print_error(&*error, None);
@@ -136,8 +148,30 @@ fn watch_outer_process() {
     std::process::exit(Exit::Terminated.code().into());
 }
 
-async fn run_in_sandbox(mut command: Command) -> anyhow::Result<Exit> {
+fn send_input(socket: &UnixStream, input: &File) -> io::Result<()> {
+    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
+    let mut control = SendAncillaryBuffer::new(&mut space);
+    let descriptors = [input.as_fd()];
+    control.push(SendAncillaryMessage::ScmRights(&descriptors));
+    sendmsg(socket, &[IoSlice::new(&[INPUT])], &mut control, SendFlags::empty())?;
+    Ok(())
+}
+
+/// Returns the user's input, from the process outside the sandbox. The nodes do not inherit it.
+pub(super) fn receive_input() -> io::Result<File> {
+    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
+    let mut control = RecvAncillaryBuffer::new(&mut space);
+    recvmsg(io::stdin(), &mut [IoSliceMut::new(&mut [0])], &mut control, RecvFlags::CMSG_CLOEXEC)?;
+    let descriptor = control.drain().find_map(|message| match message {
+        RecvAncillaryMessage::ScmRights(mut descriptors) => descriptors.next(),
+        _ => None,
+    });
+    descriptor.map(File::from).ok_or_else(|| io::Error::other("the sandbox got no input"))
+}
+
+async fn run_in_sandbox(mut command: Command, input: Option<&File>) -> anyhow::Result<Exit> {
     let (mut socket, inner_end) = UnixStream::pair()?;
+    input.into_iter().try_for_each(|input| send_input(&socket, input))?;
     socket.set_nonblocking(true)?;
     command
         .args(std::env::args_os().skip(1))
@@ -147,8 +181,10 @@ async fn run_in_sandbox(mut command: Command) -> anyhow::Result<Exit> {
         command.current_dir(directory);
     }
     // With its own process group, the child receives a terminal Ctrl-C only once, through the
-    // socket.
-    command.process_group(0);
+    // socket. But only the foreground group may read the terminal.
+    if !input.is_some_and(File::is_terminal) {
+        command.process_group(0);
+    }
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
     let mut hangup = std::pin::pin!(first_hangup());

@@ -1,5 +1,7 @@
 //! The store that a command line selects, and the sandbox that it may need.
 
+use std::fs::File;
+use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::sync::{Arc, OnceLock};
@@ -50,9 +52,25 @@ pub(crate) fn enter_sandbox(stores: &[&dyn System], needs_disks: bool, out: &Pat
     #[cfg(target_os = "linux")]
     if stores.iter().any(|store| store.properties().needs_hosts()) {
         heal::clean_up_earlier_runs(out);
-        return super::sandbox::enter(stores, needs_disks);
+        return super::sandbox::enter(stores, needs_disks, None);
     }
     None
+}
+
+/// Like [`enter_sandbox`], for a command that reads the user's `input`. Continues with that input if
+/// this process should run the command.
+#[cfg_attr(not(target_os = "linux"), expect(unused_variables))]
+pub(crate) fn enter_sandbox_with_input(
+    store: &dyn System,
+    input: File,
+) -> io::Result<ControlFlow<Exit, File>> {
+    #[cfg(target_os = "linux")]
+    if store.properties().needs_hosts() {
+        let input = if is_inside_sandbox() { super::sandbox::receive_input()? } else { input };
+        let exit = super::sandbox::enter(&[store], false, Some(&input));
+        return Ok(exit.map_or(ControlFlow::Continue(input), ControlFlow::Break));
+    }
+    Ok(ControlFlow::Continue(input))
 }
 
 impl SelectedStore {

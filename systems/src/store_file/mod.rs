@@ -34,6 +34,7 @@ use rashomon_harness::internal::results::remarks::Remarks;
 use rashomon_harness::internal::run_files::inputs::saving::files_below;
 use rashomon_harness::internal::run_files::inputs::{self, Inputs};
 use rashomon_harness::internal::run_files::redaction::{credentials, redact};
+use rashomon_harness::internal::run_files::start_watch;
 use rashomon_harness::internal::system::missing_operation::MissingOperation;
 use rashomon_harness::internal::system::properties::{ClaimSource, Hosting, Properties};
 use rashomon_harness::internal::system::requirements::Requirements;
@@ -446,92 +447,98 @@ impl System for StoreFileDefinition {
         directory: &'a RunDir,
     ) -> BoxFuture<'a, Result<Box<dyn Cluster>, SystemError>> {
         Box::pin(async {
-            self.prepare()?;
-            self.permits(plan.workload)?;
-            let journal = match self.file.starts_nodes() {
-                true => HealingJournal::none(),
-                false => HealingJournal::begin(directory, &self.file, &self.original_path())?,
-            };
-            let store =
-                StoreFileCluster::new(&self.file, &self.directory, plan, directory, journal)?;
-            // Try a custom workload's model and generator programs first, so that their errors are
-            // reported before any node starts.
-            if let Some(model) = plan.workload.custom().and_then(|it| it.program.as_ref()) {
-                model.validate().map_err(|error| SystemError::Missing(error.to_string()))?;
-            }
-            let sample = store
-                .generator(plan)
-                .map(|it| smoke_test::custom::sample_operations(plan, it))
-                .transpose()?;
-            let cluster = if self.file.starts_nodes() {
-                let started = start_nodes(store.clone(), plan, directory).await;
-                started.map_err(|error| self.mention_large_entries(error))?
-            } else {
-                self.connect_external(store.clone(), plan, directory).await?
-            };
-            // Skip the smoke test if the schedule crashes a node during its first start. An
-            // unresponsive store then indicates a bug in the store, not in the store file.
-            #[cfg(target_os = "linux")]
-            if crate::cluster::first_start_crash::FirstStartCrash::of(plan).is_some() {
-                return Ok(cluster);
-            }
-            if plan.workload.commands().is_some() {
-                return Ok(cluster);
-            }
-            let mut client = cluster.client(0, 0)?;
-            // A newly started cluster may need time to elect a leader.
-            let startup_allowance =
-                Duration::from_secs(if self.file.starts_nodes() { 15 } else { 3 });
-            let deadline = Instant::now()
-                + startup_allowance
-                + 2 * Duration::from_millis(plan.operation_timeout_ms);
-            let explain = |error: SystemError| {
-                self.mention_large_entries(explain_failure(error, &*cluster, plan, directory))
-            };
-            match sample {
-                Some(sample) => {
-                    let result = smoke_test::custom::run(&mut *client, &sample, deadline).await;
-                    result.map_err(explain)?;
+            match start_watch::watch(Box::pin(self.start_and_try(plan, directory))).await {
+                (Err(SystemError::Missing(why)), Some(exchange)) => {
+                    Err(SystemError::Missing(format!("{}\n{exchange}", why.trim_end())))
                 }
-                None => {
-                    let has_cas = self.undeclared_operation().is_none();
-                    let mut survey = self.survey(plan)?;
-                    let result = smoke_test::run(
-                        &mut *client,
-                        plan.workload,
-                        has_cas,
-                        deadline,
-                        &mut survey,
-                    )
-                    .await;
-                    let absent = survey.absent_read_error();
-                    if let Some(response) = absent.filter(|_| self.file.omits_nil()) {
-                        return Err(smoke_test::missing_nil_error(response));
-                    }
-                    store.has_ambiguous_errors.store(absent.is_some(), Ordering::Relaxed);
-                    let passed = result.is_ok().then_some(plan.workload);
-                    survey.update(&mut self.unimplemented.lock(), passed);
-                    let missing = result.map_err(explain)?;
-                    let writes =
-                        smoke_test::write_at_every_node(&*cluster, &mut *client, plan).await;
-                    let mut warnings = writes.map_err(explain)?;
-                    warnings.extend(
-                        smoke_test::read_at_every_node(&store, plan).await.map_err(explain)?,
-                    );
-                    // The remarks do not affect the verdict, so a full disk may lose them.
-                    if !warnings.is_empty() {
-                        let notes =
-                            warnings.into_iter().map(|text| Note::setup("smoke-test", text));
-                        let _ = Remarks::of_notes(notes).add_to(directory);
-                    }
-                    if plan.workload.functions.contains(&"cas") && !self.declares_cas() {
-                        *self.found_missing.lock() = missing;
-                    }
-                }
+                (started, _) => started,
             }
-            store.measure_client_start().await?;
-            Ok(cluster)
         })
+    }
+}
+
+impl StoreFileDefinition {
+    /// Starts the nodes of `plan` or connects to them, and runs the smoke test.
+    async fn start_and_try(
+        &self,
+        plan: &Plan,
+        directory: &RunDir,
+    ) -> Result<Box<dyn Cluster>, SystemError> {
+        self.prepare()?;
+        self.permits(plan.workload)?;
+        let journal = match self.file.starts_nodes() {
+            true => HealingJournal::none(),
+            false => HealingJournal::begin(directory, &self.file, &self.original_path())?,
+        };
+        let store = StoreFileCluster::new(&self.file, &self.directory, plan, directory, journal)?;
+        // Try a custom workload's model and generator programs first, so that their errors are
+        // reported before any node starts.
+        if let Some(model) = plan.workload.custom().and_then(|it| it.program.as_ref()) {
+            model.validate().map_err(|error| SystemError::Missing(error.to_string()))?;
+        }
+        let sample = store
+            .generator(plan)
+            .map(|it| smoke_test::custom::sample_operations(plan, it))
+            .transpose()?;
+        let cluster = if self.file.starts_nodes() {
+            let started = start_nodes(store.clone(), plan, directory).await;
+            started.map_err(|error| self.mention_large_entries(error))?
+        } else {
+            self.connect_external(store.clone(), plan, directory).await?
+        };
+        // Skip the smoke test if the schedule crashes a node during its first start. An
+        // unresponsive store then indicates a bug in the store, not in the store file.
+        #[cfg(target_os = "linux")]
+        if crate::cluster::first_start_crash::FirstStartCrash::of(plan).is_some() {
+            return Ok(cluster);
+        }
+        if plan.workload.commands().is_some() {
+            return Ok(cluster);
+        }
+        let mut client = cluster.client(0, 0)?;
+        // A newly started cluster may need time to elect a leader.
+        let startup_allowance = Duration::from_secs(if self.file.starts_nodes() { 15 } else { 3 });
+        let deadline = Instant::now()
+            + startup_allowance
+            + 2 * Duration::from_millis(plan.operation_timeout_ms);
+        let explain = |error: SystemError| {
+            self.mention_large_entries(explain_failure(error, &*cluster, plan, directory))
+        };
+        match sample {
+            Some(sample) => {
+                let result = smoke_test::custom::run(&mut *client, &sample, deadline).await;
+                result.map_err(explain)?;
+            }
+            None => {
+                let has_cas = self.undeclared_operation().is_none();
+                let mut survey = self.survey(plan)?;
+                let result =
+                    smoke_test::run(&mut *client, plan.workload, has_cas, deadline, &mut survey)
+                        .await;
+                let absent = survey.absent_read_error();
+                if let Some(response) = absent.filter(|_| self.file.omits_nil()) {
+                    return Err(smoke_test::missing_nil_error(response));
+                }
+                store.has_ambiguous_errors.store(absent.is_some(), Ordering::Relaxed);
+                let passed = result.is_ok().then_some(plan.workload);
+                survey.update(&mut self.unimplemented.lock(), passed);
+                let missing = result.map_err(explain)?;
+                let writes = smoke_test::write_at_every_node(&*cluster, &mut *client, plan).await;
+                let mut warnings = writes.map_err(explain)?;
+                warnings
+                    .extend(smoke_test::read_at_every_node(&store, plan).await.map_err(explain)?);
+                // The remarks do not affect the verdict, so a full disk may lose them.
+                if !warnings.is_empty() {
+                    let notes = warnings.into_iter().map(|text| Note::setup("smoke-test", text));
+                    let _ = Remarks::of_notes(notes).add_to(directory);
+                }
+                if plan.workload.functions.contains(&"cas") && !self.declares_cas() {
+                    *self.found_missing.lock() = missing;
+                }
+            }
+        }
+        store.measure_client_start().await?;
+        Ok(cluster)
     }
 }
 

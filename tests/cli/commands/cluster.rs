@@ -53,6 +53,7 @@ fn a_cluster_serves_requests_until_it_is_interrupted() {
     let ClusterProcess(up) = &mut Command::new(env!("CARGO_BIN_EXE_rashomon"))
         .args(["cluster", "up", "--store", "raft", "--nodes", "3"])
         .env("TMPDIR", dir.path())
+        .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .spawn()
         .map(ClusterProcess)
@@ -82,6 +83,7 @@ fn a_dead_node_is_reported_and_restarts_with_its_data() {
     let ClusterProcess(up) = &mut Command::new(env!("CARGO_BIN_EXE_rashomon"))
         .args(["cluster", "up", "--store", "single"])
         .env("TMPDIR", dir.path())
+        .stdin(Stdio::null())
         .stdout(writer.try_clone().unwrap())
         .stderr(writer)
         .spawn()
@@ -118,11 +120,17 @@ fn a_dead_node_is_reported_and_restarts_with_its_data() {
 }
 
 #[test]
-fn cluster_up_rejects_external_stores_and_invalid_options() {
+fn cluster_up_rejects_running_nodes_and_invalid_options() {
     let dir = TestDir::new();
-    for (arguments, word) in
-        [(["--store", "etcd"], "etcd"), (["--nodes", "101"], "101"), (["--bug", "none"], "none")]
-    {
+    dir.write(
+        "store.toml",
+        "nodes = ['127.0.0.1:1']\nread.request = 'GET /{key}'\nwrite.request = 'PUT /{key}'",
+    );
+    for (arguments, word) in [
+        (["--store", "store.toml"], "already running"),
+        (["--nodes", "101"], "101"),
+        (["--bug", "none"], "none"),
+    ] {
         let run = dir.rashomon(&[&["cluster", "up"], &arguments[..]].concat());
         assert_eq!(run.code(), Some(2), "{}", run.full_output());
         assert!(run.stderr.contains(word), "{}", run.full_output());

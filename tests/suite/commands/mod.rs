@@ -10,4 +10,6 @@ mod live_runs;
 mod outputs;
 mod run_options;
 mod snapshot;
+#[cfg(target_os = "linux")]
+mod store_loop;
 mod trace;

@@ -48,7 +48,7 @@ impl Inputs {
     ///
     /// # Errors
     /// When the values are too long to search for.
-    pub(crate) fn hide_secrets(&self) -> Result<(), String> {
+    pub fn hide_secrets(&self) -> Result<(), String> {
         if *self == Inputs::default() {
             return Ok(());
         }

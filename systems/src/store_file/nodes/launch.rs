@@ -514,7 +514,10 @@ impl Database for StoreFileCluster {
 
     fn set_up(&self, endpoints: &Endpoints) -> BoxFuture<'static, Result<(), SystemError>> {
         let (store, endpoints) = (self.clone(), endpoints.clone());
-        Box::pin(async move { store.run_setup_and_start_clients(&endpoints).await })
+        Box::pin(async move {
+            store.run_setup_and_start_clients(&endpoints).await?;
+            store.check_leader_condition(&endpoints).await
+        })
     }
 
     fn after_restart(

@@ -8,14 +8,16 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use rashomon_checker::history::Value;
 use rashomon_harness::internal::client::status::{NotServing, StatusResult, answer_within};
-use rashomon_harness::internal::client::{Endpoint, Endpoints, NodeStatus};
+use rashomon_harness::internal::client::{DatabaseApi, Endpoint, Endpoints, NodeStatus};
+use rashomon_harness::internal::run_files::transcript;
 use rashomon_harness::operation::Operation;
+use rashomon_harness::system::SystemError;
 use rashomon_nemesis::Node;
 use serde::Deserialize;
 use tokio::net::TcpStream;
 
 use super::cluster::StoreFileCluster;
-use super::steps::PROBE_TIMEOUT;
+use super::steps::{POLL_INTERVAL, PROBE_TIMEOUT};
 use crate::store_file::clients::client_program::ClientProcesses;
 use crate::store_file::clients::http_client::ExchangeError;
 use crate::store_file::clients::response::{Condition, Evaluation, Pointer, Response};
@@ -31,6 +33,8 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(3);
 /// time from the store.
 const CACHE_TIME_FACTOR: u32 = 5;
 const MAX_CACHE_TIME: Duration = Duration::from_secs(1);
+/// The least time for which a response may lack the field that tells the leader.
+const MISSING_FIELD_TIME: Duration = Duration::from_secs(10);
 
 /// The table `[leader]`. It has exactly one of `request`, `run`, `sql` and `operation`.
 #[derive(Clone, Debug, Deserialize)]
@@ -111,20 +115,72 @@ impl StoreFileCluster {
                 .map(drop);
         };
         let target = ready.target.fill(|name| node_placeholder_value(&endpoint, name));
-        let (Response { status, body, .. }, _) = self
+        let (response, _) = self
             .http
             .exchange(endpoint, (&ready.method, target), None, PROBE_TIMEOUT)
             .await
             .map_err(ExchangeError::into_status)?;
-        match status {
-            200..300 => Ok(()),
-            _ => Err(NotServing::answering(&format!("HTTP {status} {body}"))),
+        let Response { status, body, .. } = &response;
+        if (200..300).contains(status) {
+            transcript::note_response(response.summary());
+            return Ok(());
+        }
+        transcript::note_response(format_args!(
+            "{}, but `ready` needs a 2xx status",
+            response.summary()
+        ));
+        Err(NotServing::answering(&format!("HTTP {status} {body}")))
+    }
+
+    /// Fails if all nodes keep answering the leader query in the same words, and no response has the
+    /// field that the query's condition tests. Waiting longer would not reveal a leader.
+    pub(crate) async fn check_leader_condition(
+        &self,
+        endpoints: &Endpoints,
+    ) -> Result<(), SystemError> {
+        let Some(leader) = &self.file.leader else { return Ok(()) };
+        // A node may omit the field until an election has ended.
+        let election = Duration::from_millis(self.file.election_time_ms.unwrap_or(0).into());
+        let limit = MISSING_FIELD_TIME.max(3 * election);
+        let since = Instant::now();
+        let mut earlier = Vec::new();
+        loop {
+            let mut summaries = Vec::new();
+            for endpoint in endpoints.iter().filter(|endpoint| self.is_replica(endpoint.node)) {
+                match self.ask_for_leader(*endpoint, leader).await {
+                    Ok(response) if response.status < 500 && leader.is.misses_field(&response) => {
+                        summaries.push(response.summary());
+                    }
+                    _ => return Ok(()),
+                }
+            }
+            let Some(summary) = summaries.last() else { return Ok(()) };
+            if !earlier.is_empty() && summaries != earlier {
+                return Ok(());
+            }
+            let condition = &leader.is.text;
+            transcript::note_response(format_args!(
+                "{summary}, which does not match `{condition}`"
+            ));
+            if since.elapsed() >= limit {
+                return Err(SystemError::Missing(format!(
+                    "no node's response to the query in `[leader]` has the field that `{condition}` \
+                     tests; correct `is`, or raise `election_time_ms` if the field only appears later"
+                )));
+            }
+            earlier = summaries;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
-    pub(crate) async fn query_leader(&self, endpoint: Endpoint, leader: &Leader) -> StatusResult {
+    /// Sends the leader query to a node, and returns its response.
+    async fn ask_for_leader(
+        &self,
+        endpoint: Endpoint,
+        leader: &Leader,
+    ) -> Result<Response, NotServing> {
         let name = |name: &str| node_placeholder_value(&endpoint, name);
-        let response = if let Some(request) = &leader.request {
+        Ok(if let Some(request) = &leader.request {
             let line = (&request.method, request.target.fill(name));
             let body = leader.body.as_ref().map(|body| body.fill(name));
             self.http.exchange(endpoint, line, body, PROBE_TIMEOUT).await?.0
@@ -139,7 +195,12 @@ impl StoreFileCluster {
             let response = self.query_by_client_program(endpoint, operation).await;
             response
                 .ok_or_else(|| NotServing::silent(format!("the operation `{operation}` failed")))?
-        };
+        })
+    }
+
+    pub(crate) async fn query_leader(&self, endpoint: Endpoint, leader: &Leader) -> StatusResult {
+        let response = self.ask_for_leader(endpoint, leader).await?;
+        let name = |name: &str| node_placeholder_value(&endpoint, name);
         let number = |pointer: &Option<Pointer>| {
             pointer.as_ref().and_then(|it| it.text(&response)?.parse().ok()).unwrap_or(0)
         };
@@ -152,6 +213,12 @@ impl StoreFileCluster {
                 return Err(NotServing::answering(&why));
             }
         };
+        let verb = if leads { "matches" } else { "does not match" };
+        transcript::note_response(format_args!(
+            "{}, which {verb} `{}`",
+            response.summary(),
+            leader.is.text
+        ));
         Ok(NodeStatus { leads, term: number(&leader.term), index: number(&leader.index) })
     }
 

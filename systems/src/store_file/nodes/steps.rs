@@ -26,7 +26,7 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(60);
 const TLS_TIMEOUT: Duration = Duration::from_secs(2);
 /// Timeout of the `version` command.
 const VERSION_TIMEOUT: Duration = Duration::from_secs(10);
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Timeout of one readiness or status probe.
 pub(crate) const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
 

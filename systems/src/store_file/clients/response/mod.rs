@@ -286,6 +286,18 @@ impl Condition {
         }
     }
 
+    /// Whether the condition compares a field that `response` does not have.
+    pub(crate) fn misses_field(&self, response: &Response) -> bool {
+        match &self.body {
+            _ if self.tests_absence() => false,
+            BodyCondition::Equals(pointer, _) | BodyCondition::Passes(pointer, _) => {
+                pointer.get(response).is_none()
+            }
+            BodyCondition::Same(one, other) => one.get(response).and(other.get(response)).is_none(),
+            BodyCondition::Anything | BodyCondition::Has(_) | BodyCondition::Lacks(_) => false,
+        }
+    }
+
     /// Whether the condition tests that a field is missing or null, which is true of most errors.
     pub(crate) fn tests_absence(&self) -> bool {
         match &self.body {
