@@ -94,9 +94,11 @@ impl CampaignExecutor<'_> {
                     return None;
                 }
                 // Discard an interrupted run, unless it found a violation. Resuming the campaign
-                // repeats it.
+                // repeats it, which a repetition cannot do.
                 Ok(Some(judged))
-                    if self.is_stopped() && judged.results.verdict != VerdictKind::Violation =>
+                    if self.is_stopped()
+                        && !matches!(purpose, Purpose::Repetition(_))
+                        && judged.results.verdict != VerdictKind::Violation =>
                 {
                     let _ = remove();
                     return None;

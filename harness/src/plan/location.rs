@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use crate::run_files::inputs::original_directory;
+use crate::run_files::inputs::{is_saved_copy, original_directory};
 
 /// The table `store_file` of a `plan.toml`.
 #[derive(Debug, Serialize, Deserialize)]
@@ -24,7 +24,10 @@ impl StoreFileLocation {
         // A built-in store's name has no extension.
         path.extension().filter(|_| path.is_file())?;
         let path = std::path::absolute(path).ok()?;
-        let directory = original_directory(&path).or_else(|| Some(path.parent()?.to_owned()))?;
+        let directory = match is_saved_copy(&path) {
+            true => original_directory(&path)?,
+            false => path.parent()?.to_owned(),
+        };
         let original = directory.canonicalize().ok()?.join(path.file_name()?);
         let in_repository = original.strip_prefix(repository_of(&original)?).ok()?;
         Some(StoreFileLocation {

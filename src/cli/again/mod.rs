@@ -211,8 +211,10 @@ fn execute(
         }
     }
     if !arguments.new.is_empty() {
-        let proof = Proof::new(source.run().as_ref(), arguments.repeat);
-        return suite::run(plans, proof, arguments, output);
+        return match Proof::new(source.run().as_ref(), arguments.repeat, &output.known) {
+            Ok(proof) => suite::run(plans, proof, arguments, output),
+            Err(error) => Ok(fail(Exit::Usage, &*error)),
+        };
     }
     if let ([only], None) = (plans, arguments.repeat) {
         change_directory(&only.working_directory)?;

@@ -45,7 +45,6 @@ impl Judge for Regression {
         self.rounds
     }
 
-    /// The runner has already retried a run that could not be set up.
     fn needs(&self, plan: usize) -> bool {
         let endings = &self.endings[plan];
         endings.len() < self.rounds as usize

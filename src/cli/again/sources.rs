@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, anyhow, bail};
+use anyhow::{Context, bail};
 use rashomon_harness::internal::migrate::FormatNumber;
 use rashomon_harness::internal::text::text_file::{self, is_toml};
 use rashomon_harness::run::run_dir::RunDir;
@@ -38,14 +38,15 @@ impl Source {
     }
 }
 
-/// Returns the runs and plans among `paths`, and those directly in the other directories, each once.
+/// Returns the runs and plans among `paths`, and those below the other directories, each once.
 pub(super) fn find(paths: &[PathBuf]) -> anyhow::Result<Vec<Source>> {
     let mut sources: Vec<Source> = Vec::new();
     for path in paths {
-        let found = match path.is_dir() && !is_run(path) {
-            true => entries_of(path)?,
-            false => vec![path.clone()],
-        };
+        let found = plans_in(path)?;
+        if found.is_empty() {
+            let remedy = "name the directory of a run, such as runs/latest, or one with plans";
+            bail!("{} has no plan.toml, and no other plans or runs; {remedy}", path.display());
+        }
         for path in found {
             // `latest` links to another run.
             let real = path.canonicalize().ok();
@@ -58,37 +59,43 @@ pub(super) fn find(paths: &[PathBuf]) -> anyhow::Result<Vec<Source>> {
     Ok(sources)
 }
 
-fn entries_of(directory: &Path) -> anyhow::Result<Vec<PathBuf>> {
-    let name = directory.display();
-    let entries = fs::read_dir(directory).with_context(|| format!("cannot read {name}"))?;
-    let mut paths: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
-    paths.retain(|path| is_run(path) || is_plan(path));
-    paths.sort();
-    if SavedComparison::is_in(directory) {
-        let example = paths.first().map(|run| format!(", such as {}", run.display()));
+/// Returns `path`, unless it is a directory of runs or plans.
+fn plans_in(path: &Path) -> anyhow::Result<Vec<PathBuf>> {
+    if !path.is_dir() || is_run(path) {
+        return Ok(vec![path.to_owned()]);
+    }
+    let name = path.display();
+    let entries = fs::read_dir(path).with_context(|| format!("cannot read {name}"))?;
+    let mut entries: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
+    entries.sort();
+    if SavedComparison::is_in(path) {
+        let run = entries.iter().find(|entry| is_run(entry));
+        let example = run.map(|run| format!(", such as {}", run.display()));
         bail!("{name} is a comparison; repeat one of its runs{}", example.unwrap_or_default());
     }
-    if paths.is_empty() {
-        let remedy = "name the directory of a run, such as runs/latest, or one with plans";
-        return Err(anyhow!("{name} has no plan.toml, and no other plans or runs; {remedy}"));
+    let mut plans = Vec::new();
+    for entry in entries {
+        // Saved scripts are unpacked in a hidden directory.
+        let is_hidden = entry.file_name().is_some_and(|it| it.as_encoded_bytes().starts_with(b"."));
+        if !is_hidden && (entry.is_dir() || is_plan(&entry)) {
+            plans.extend(plans_in(&entry)?);
+        }
     }
-    Ok(paths)
+    Ok(plans)
 }
 
-/// A directory with a `plan.toml` among other plans is no run.
+/// A directory with only a copy of `plan.toml` is no run.
 fn is_run(path: &Path) -> bool {
     let run = RunDir::open(path);
-    let is_other_plan = |entry: fs::DirEntry| entry.path() != run.plan() && is_plan(&entry.path());
     path.join(SCENARIO_FILE).is_file()
         || run.history().exists()
-        || run.plan().is_file()
-            && !fs::read_dir(path).into_iter().flatten().flatten().any(is_other_plan)
+        || run.plan().is_file() && (run.results().exists() || path.join("inputs").is_dir())
 }
 
 /// Returns whether `path` is meant as a plan. A store file or known issues may lie beside the plans. A
 /// file that cannot be read counts, so that its error is reported.
 fn is_plan(path: &Path) -> bool {
-    if !path.is_file() || !is_toml(&path.to_string_lossy()) {
+    if !is_toml(&path.to_string_lossy()) {
         return false;
     }
     let table = text_file::read(path).ok().and_then(|text| text.parse::<toml::Table>().ok());
@@ -105,11 +112,15 @@ mod tests {
     fn a_directory_stands_for_its_plans_and_runs() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path();
-        fs::create_dir(path.join("finding")).unwrap();
+        for name in ["finding/inputs", "etcd"] {
+            fs::create_dir_all(path.join(name)).unwrap();
+        }
+        std::os::unix::fs::symlink("moved.toml", path.join("link.toml")).unwrap();
         std::os::unix::fs::symlink("finding", path.join("latest")).unwrap();
         for (name, text) in [
             ("finding/plan.toml", "time_limit_s = 1"),
             ("plan.toml", "time_limit_s = 1"),
+            ("etcd/plan.toml", "time_limit_s = 1"),
             ("bug.toml", "time_limit_s = 1"),
             ("damaged.toml", "time_limit_s ="),
             ("store.toml", "start = 'node'"),
@@ -117,7 +128,8 @@ mod tests {
         ] {
             fs::write(path.join(name), text).unwrap();
         }
-        let expected = ["bug.toml", "damaged.toml", "finding", "plan.toml"];
+        let expected =
+            ["bug.toml", "damaged.toml", "etcd/plan.toml", "finding", "link.toml", "plan.toml"];
         let found = find(&[path.into(), path.join("bug.toml")]).unwrap();
         assert_eq!(found, expected.map(|name| Source(path.join(name))));
     }

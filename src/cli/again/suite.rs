@@ -22,6 +22,7 @@ use super::repetition::Repetition;
 use crate::cli::campaign::interrupts::InterruptibleRuntime;
 use crate::cli::campaign::write_junit;
 use crate::cli::setup::heal;
+use crate::cli::shared::known::KnownOption;
 use crate::cli::shared::live_run::{LiveRunOptions, print_new_warnings};
 use crate::cli::shared::system::change_directory;
 use crate::cli::{is_quiet, look, plain_look, print, print_results, write_stderr};
@@ -73,6 +74,8 @@ pub(super) fn run(
     let jobs = plans.iter().map(|plan| job_of(plan, output)).collect();
     let (mut settings, _) = CampaignSettings::new(jobs, 0..=0, Some(NonZeroU16::MIN))?;
     settings.plan.repeat = judge.rounds();
+    // A retry would hide that a version sometimes fails to start.
+    settings.limits.tries = 1;
     settings.limits.keep_valid = true;
     settings.limits.recovery_timeout = arguments.recovery.timeout;
 
@@ -118,8 +121,12 @@ fn directory_of(record: &Record, out: &Path) -> Option<RunDir> {
     record.run.as_ref().map(|name| RunDir::open(out.join(name)))
 }
 
-fn results_in(run: &RunDir) -> Option<Results> {
-    Results::read(run).ok().flatten()
+/// Returns the results of `run` with notes on its known issues, and the text that lists those.
+fn results_in(run: &RunDir, known: &KnownOption) -> Option<(Results, String)> {
+    let mut results = Results::read(run).ok()??;
+    let checked = known.check(&results, run);
+    checked.annotate(&mut results);
+    Some((results, if known.is_shown() { checked.text() } else { String::new() }))
 }
 
 /// Prints `conclusion`, and writes it to the JUnit file. Returns [`Exit::Valid`] unless that fails.
@@ -128,10 +135,15 @@ fn report(conclusion: &Conclusion, output: &LiveRunOptions) -> Exit {
     let show = |text| if output.json { write_stderr(text) } else { print(text) };
     if !is_quiet() {
         let look = if output.json { plain_look() } else { look() };
-        for case in cases.iter().filter(|case| case.record.ending == Ending::Violation) {
-            let run = directory_of(&case.record, &output.out);
-            if let Some(results) = run.as_ref().and_then(results_in) {
-                show(format_run(&results, &look) + "\n".to_owned());
+        for Line { record, .. } in cases {
+            let run = directory_of(record, &output.out);
+            let Some((results, known)) = run.and_then(|run| results_in(&run, &output.known)) else {
+                continue;
+            };
+            if record.ending == Ending::Violation {
+                show(format_run(&results, &look) + (known + "\n"));
+            } else {
+                show(known.into());
             }
         }
         show(details.as_str().into());
@@ -173,7 +185,7 @@ impl Observer for Progress<'_> {
     fn run_finished(&self, record: &Record) {
         let index = self.index_of(&record.cell);
         let run = directory_of(record, &self.output.out);
-        let results = run.as_ref().and_then(results_in);
+        let results = run.as_ref().and_then(|run| Some(results_in(run, &self.output.known)?.0));
         let why = if record.ending == Ending::Valid {
             String::new()
         } else {

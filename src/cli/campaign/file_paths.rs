@@ -14,7 +14,10 @@ pub(super) struct Base<'a>(&'a Path);
 
 impl<'a> Base<'a> {
     pub(super) fn of(file: &'a Path) -> Self {
-        Base(file.parent().unwrap_or(Path::new("")))
+        // A pipe has no directory.
+        let is_stream =
+            |parent: &&Path| ["/dev", "/dev/fd", "/proc/self/fd"].map(Path::new).contains(parent);
+        Base(file.parent().filter(|parent| !is_stream(parent)).unwrap_or(Path::new("")))
     }
 
     /// Returns the `value` of `option` as it would be written in the working directory.

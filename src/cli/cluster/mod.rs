@@ -85,7 +85,7 @@ pub(super) fn run(arguments: &ClusterArguments) -> Exit {
     let running = run_until_stopped(store, &plan, command.as_deref(), input);
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     match runtime.map_err(Into::into).and_then(|runtime| runtime.block_on(running)) {
-        Ok(()) => Exit::Valid,
+        Ok(exit) => exit,
         Err(error) => fail(Exit::Infrastructure, &*error),
     }
 }
@@ -123,14 +123,16 @@ async fn run_until_stopped(
     plan: &Plan,
     command: Option<&str>,
     input: File,
-) -> anyhow::Result<()> {
+) -> anyhow::Result<Exit> {
+    // Without a command, a signal is the usual way to stop.
+    let when_stopped = if command.is_some() { Exit::Interrupted } else { Exit::Valid };
     let mut parent = tempfile::Builder::new().prefix("rashomon-cluster-").tempdir()?;
     let name = RunDir::name_of_store(&plan.store);
     let directory = RunDir::create(parent.path(), &name, SystemTime::now())?;
     let mut stop = std::pin::pin!(first_signal());
     let mut cluster = tokio::select! {
         biased;
-        _ = &mut stop => return Ok(()),
+        _ = &mut stop => return Ok(when_stopped),
         started = store.0.start(plan, &directory) => {
             started.inspect_err(|_| parent.disable_cleanup(true))?
         }
@@ -145,8 +147,8 @@ async fn run_until_stopped(
     };
     let result = tokio::select! {
         biased;
-        _ = &mut stop => Ok(()),
-        result = session => result,
+        _ = &mut stop => Ok(when_stopped),
+        result = session => result.map(|()| Exit::Valid),
     };
     cluster.stop().await;
     result

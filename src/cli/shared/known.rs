@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use rashomon_campaign::internal::runner::records::record_with_verdict;
+use rashomon_harness::internal::notes::note::{Note, NoteKind};
 use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_report::internal::document::look::Detail;
@@ -54,15 +55,27 @@ impl KnownOption {
 
     /// Checks the run in `directory` against the known issues.
     pub(crate) fn check(&self, results: &Results, directory: &RunDir) -> CheckedRun {
+        if self.is_shown() {
+            return self.check_thoroughly(results, directory);
+        }
+        let mut evidence = Evidence::of(results, None);
+        evidence.add_executions(directory);
+        self.check_evidence(results, directory, evidence)
+    }
+
+    /// Like [`check`](Self::check), but always reads the history to tell the run's violations apart.
+    pub(crate) fn check_thoroughly(&self, results: &Results, directory: &RunDir) -> CheckedRun {
+        self.check_evidence(results, directory, Evidence::of_run(results, directory))
+    }
+
+    fn check_evidence(
+        &self,
+        results: &Results,
+        directory: &RunDir,
+        evidence: Evidence,
+    ) -> CheckedRun {
         let mut record = record_with_verdict(&Cell::of(&results.plan), results);
         record.run = Some(directory.name());
-        let evidence = if self.is_shown() {
-            Evidence::of_run(results, directory)
-        } else {
-            let mut evidence = Evidence::of(results, None);
-            evidence.add_executions(directory);
-            evidence
-        };
         let mut line = Line { record, evidence: Some(evidence) };
         let issues = self.issues();
         let unwaived = line.record.ending;
@@ -95,14 +108,21 @@ impl CheckedRun {
         }
     }
 
-    /// Describes the first of the user's failed checks that is not a known issue.
-    pub(crate) fn first_new_failure(&self) -> Option<&str> {
-        let checks = self.line.evidence.as_ref()?.failed_checks();
-        checks.into_iter().find(|check| check.excuse.is_none()).map(|check| check.why)
+    /// Adds a note to `results` for each known issue that the run shows, and makes them lead with a
+    /// failure that is not known. Returns whether there is any such note.
+    pub(crate) fn annotate(&self, results: &mut Results) -> bool {
+        let waived = &self.leftovers.waived;
+        let texts = waived.iter().map(|it| format!("{} is {}", it.name, it.reason));
+        results.notes.extend(texts.map(|text| Note::new(NoteKind::Uncounted, text)));
+        if let Some(message) = self.first_new_failure().filter(|_| !waived.is_empty()) {
+            results.lead_with(message);
+        }
+        !waived.is_empty()
     }
 
-    /// Returns a line for the run's report about each known issue that it shows.
-    pub(crate) fn notes(&self) -> impl Iterator<Item = String> {
-        self.leftovers.waived.iter().map(|it| format!("{} is {}", it.name, it.reason))
+    /// Describes the first of the user's failed checks that is not a known issue.
+    fn first_new_failure(&self) -> Option<&str> {
+        let checks = self.line.evidence.as_ref()?.failed_checks();
+        checks.into_iter().find(|check| check.excuse.is_none()).map(|check| check.why)
     }
 }

@@ -10,7 +10,7 @@ use anyhow::anyhow;
 use clap::Args;
 use parking_lot::Mutex;
 use rashomon_harness::internal::directory::store_name::as_given;
-use rashomon_harness::internal::notes::note::{Note, NoteKind};
+use rashomon_harness::internal::notes::note::NoteKind;
 use rashomon_harness::internal::run::live::Tally;
 use rashomon_harness::judge::Judged;
 use rashomon_harness::plan::Plan;
@@ -106,14 +106,7 @@ pub(crate) fn report_run(
 ) -> Exit {
     let mut checked = output.known.check(&judged.results, directory);
     checked.line.record.seconds = started.elapsed().as_secs_f64();
-    if checked.notes().next().is_some() {
-        judged
-            .results
-            .notes
-            .extend(checked.notes().map(|text| Note::new(NoteKind::Uncounted, text)));
-        if let Some(message) = checked.first_new_failure() {
-            judged.results.lead_with(message);
-        }
+    if checked.annotate(&mut judged.results) {
         // A run whose files could not be saved has no path.
         let is_saved = judged.results.run != PathBuf::new() && save(&judged, directory).is_ok();
         if checked.is_known {

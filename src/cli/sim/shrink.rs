@@ -72,6 +72,9 @@ impl ShrinkArguments {
     pub(in crate::cli) fn take_store_argument(&mut self, given: &[&Arg]) -> anyhow::Result<()> {
         let Some(run) = &self.run else { return Ok(()) };
         if let Some(store) = run.to_str().filter(|name| !run.is_dir() && is_store(name)) {
+            if self.time_budget.is_some() {
+                return Err(anyhow!("--time-budget needs a run; limit a simulation with --tries"));
+            }
             self.settings.options.store.push(store.to_owned());
             self.run = None;
             return Ok(());

@@ -4,13 +4,15 @@ mod tally;
 
 use std::collections::BTreeSet;
 
+use anyhow::bail;
 use rashomon_harness::internal::text::figures::many;
 use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
-use rashomon_search::triage::evidence::{Evidence, Line};
+use rashomon_search::triage::evidence::Line;
 use rashomon_search::triage::record::{Ending, Record};
 
 use super::suite::{Conclusion, Judge, worst_of};
+use crate::cli::shared::known::{CheckedRun, KnownOption};
 use tally::Tally;
 
 /// The indices of the two versions among the plans.
@@ -21,6 +23,7 @@ pub(super) const VERSIONS: [&str; 2] = ["old version", "new version"];
 
 pub(super) struct Proof {
     tally: Tally,
+    known: KnownOption,
     /// What identifies the bug. A plan without its run has those of the old version's first failure.
     symptoms: BTreeSet<String>,
     /// Whether the old version has shown the bug in the current pair.
@@ -35,21 +38,37 @@ pub(super) struct Proof {
 
 impl Proof {
     /// Prepares to prove that the violation of the `original` run is fixed, within `limit` pairs of runs.
-    pub(super) fn new(original: Option<&RunDir>, limit: Option<u32>) -> Self {
-        Proof {
+    ///
+    /// # Errors
+    /// Fails if the `known` issues waive that violation, in both versions.
+    pub(super) fn new(
+        original: Option<&RunDir>,
+        limit: Option<u32>,
+        known: &KnownOption,
+    ) -> anyhow::Result<Self> {
+        let checked = original.and_then(|run| check(run, known));
+        if checked.as_ref().is_some_and(|checked| checked.is_known) {
+            bail!("--known waives the violation whose fix is to be proved; remove its entry");
+        }
+        Ok(Proof {
             tally: Tally::new(limit),
-            symptoms: symptoms_of(original),
+            known: known.clone(),
+            symptoms: symptoms_of(checked),
             has_old_failed: false,
             other_failures: 0,
             has_new_symptom: false,
             error: None,
-        }
+        })
     }
 }
 
-fn symptoms_of(run: Option<&RunDir>) -> BTreeSet<String> {
-    let of_run = |run: &RunDir| Some(Evidence::of_run(&Results::read(run).ok()??, run).symptoms());
-    run.and_then(of_run).unwrap_or_default()
+fn check(run: &RunDir, known: &KnownOption) -> Option<CheckedRun> {
+    Some(known.check_thoroughly(&Results::read(run).ok()??, run))
+}
+
+/// Returns the symptoms of the violations that are not known issues.
+fn symptoms_of(run: Option<CheckedRun>) -> BTreeSet<String> {
+    run.and_then(|run| run.line.evidence).map(|evidence| evidence.symptoms()).unwrap_or_default()
 }
 
 impl Judge for Proof {
@@ -67,7 +86,8 @@ impl Judge for Proof {
             return;
         }
         let has_failed = record.ending == Ending::Violation;
-        let symptoms = symptoms_of(run.filter(|_| has_failed));
+        let symptoms =
+            symptoms_of(run.filter(|_| has_failed).and_then(|run| check(run, &self.known)));
         if self.symptoms.is_empty() {
             self.symptoms.clone_from(&symptoms);
         }
