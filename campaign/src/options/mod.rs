@@ -65,8 +65,8 @@ pub struct PlanOptions {
     /// Inclusive range of seeds, such as 1..10
     #[arg(long, value_name = "RANGE", value_parser = parse_seeds, help_heading = "Workload")]
     pub seeds: Option<RangeInclusive<u64>>,
-    /// Kinds of random fault, such as partition,kill. Also `all`, `none`, or `swarm` for a random mix.
-    /// See `rashomon list faults`. Default: partition, or kill if the store cannot be partitioned
+    /// Kinds of random fault, such as partition,kill. Also `all`, `none`, `swarm` for a random mix,
+    /// or `upgrade` for a rolling upgrade. See `rashomon list faults`. Default: partition, or kill if the store cannot be partitioned
     #[arg(long, value_name = "KINDS", action = ArgAction::Set, help_heading = "Faults")]
     pub nemesis: Vec<String>,
     /// Mean duration of a random fault, and mean time between faults, such as 5s. Default: a fault

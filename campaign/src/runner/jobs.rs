@@ -144,7 +144,7 @@ pub fn needs_disks(request: &Request) -> bool {
         |step: &Step| matches!(step.fault(), Some(Fault::Node(NodeFault::FullDisk, _)));
     match &request.nemesis {
         Some(Nemesis::Schedule(schedule)) => schedule.steps().iter().any(fills_disk),
-        Some(Nemesis::Kinds(kinds)) => {
+        Some(Nemesis::Kinds(kinds) | Nemesis::Upgrade(kinds)) => {
             let is_all = kinds.0.len() == FaultKind::ALL.len();
             !is_all && kinds.0.contains(&FaultKind::Disk)
         }

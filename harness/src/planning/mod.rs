@@ -5,3 +5,4 @@ pub mod inputs;
 pub mod request;
 pub mod roles;
 mod targets;
+pub mod upgrade;

@@ -13,6 +13,7 @@ use rashomon_nemesis::{FaultKind, FaultKinds, FaultPlan, Schedule};
 
 use super::capabilities::Capabilities;
 use super::targets::schedule_for;
+use super::upgrade::{UPGRADE, with_upgrade};
 use crate::directory::store_name::as_given;
 use crate::plan::Plan;
 use crate::plan::profile::Profile;
@@ -79,6 +80,8 @@ pub enum Nemesis {
     Kinds(FaultKinds),
     /// A random mixture of all kinds that the system supports.
     Swarm,
+    /// A rolling upgrade, beside random faults of these kinds.
+    Upgrade(FaultKinds),
     /// A fixed schedule.
     Schedule(Schedule),
 }
@@ -86,11 +89,15 @@ pub enum Nemesis {
 impl FromStr for Nemesis {
     type Err = ParseError;
 
-    /// Parses `swarm` or a comma-separated list of fault kinds.
+    /// Parses `swarm`, or a comma-separated list of fault kinds that may include `upgrade`.
     fn from_str(text: &str) -> Result<Self, ParseError> {
-        match text {
-            "swarm" => Ok(Nemesis::Swarm),
-            _ => text.parse().map(Nemesis::Kinds),
+        let (upgrades, kinds): (Vec<&str>, Vec<&str>) =
+            text.split(',').partition(|word| word.trim() == UPGRADE);
+        match (text, upgrades.is_empty(), kinds.is_empty()) {
+            ("swarm", ..) => Ok(Nemesis::Swarm),
+            (_, true, _) => text.parse().map(Nemesis::Kinds),
+            (_, false, true) => Ok(Nemesis::Upgrade(FaultKinds::default())),
+            (_, false, false) => kinds.join(",").parse().map(Nemesis::Upgrade),
         }
     }
 }
@@ -147,7 +154,7 @@ impl Request {
         let faults = match &self.nemesis {
             Some(Nemesis::Schedule(schedule)) => FaultPlan::Given(schedule_for(schedule, system)?),
             Some(Nemesis::Swarm) => random(profile.mixed_faults(), true),
-            Some(Nemesis::Kinds(requested)) => {
+            Some(Nemesis::Kinds(requested) | Nemesis::Upgrade(requested)) => {
                 random(supported_fault_kinds(&capabilities, requested)?, false)
             }
             None => {
@@ -166,6 +173,12 @@ impl Request {
             Some(_) => commands::DEFAULT_TIMEOUT.max(system.properties().operation_timeout),
             None => system.properties().operation_timeout,
         });
+        let mut faults = faults
+            .with_disk_faults(capabilities.disk_faults(), self.nemesis_interval)
+            .map_err(Unsuitable)?;
+        if let Some(Nemesis::Upgrade(_)) = &self.nemesis {
+            faults = with_upgrade(&faults, system, &capabilities.exposed, seed, time)?;
+        }
         let plan = Plan {
             unstated_clocks: system.properties().has_unstated_clocks,
             operation_timeout_ms: checked_timeout_ms(timeout)?,
@@ -178,9 +191,7 @@ impl Request {
             client_links: self.client_links,
             trace_nodes: self.trace_nodes,
             memory_limit_mib: self.memory_limit_mib,
-            faults: faults
-                .with_disk_faults(capabilities.disk_faults(), self.nemesis_interval)
-                .map_err(Unsuitable)?,
+            faults,
             ..Plan::new(Profile { guarantees, ..profile }, nodes, seed, time)
         };
         if self.concurrency > CONCURRENCY_MAX {

@@ -20,7 +20,7 @@ use rashomon_nemesis::internal::language::schedule::step::Step;
 use rashomon_nemesis::internal::language::schedule::step::StepKind;
 
 use super::drill::FIRST_DRILLS;
-use super::search_space::store_config::{StoreConfig, UPGRADE};
+use super::search_space::store_config::{StoreConfig, VERSION_ACTIONS};
 use super::search_space::{Space, workload_weight};
 use super::state::Hunt;
 use super::timeline::Timeline;
@@ -325,7 +325,9 @@ impl Generator<'_> {
             }
         }
         let is_shutdown = |it: &Step| matches!(it.fault(), Some(Fault::Shutdown(..)));
-        let needs_restart = |it: &Step| harms_disk(it) || it.admin_action() == Some(UPGRADE);
+        let needs_restart = |it: &Step| {
+            harms_disk(it) || it.admin_action().is_some_and(|name| VERSION_ACTIONS.contains(&name))
+        };
         let is_wanted =
             if chosen.iter().any(needs_restart) { is_shutdown } else { walk::takes_out_of_service };
         if !chosen.iter().any(is_wanted) {

@@ -69,7 +69,8 @@ fn plans_in(path: &Path) -> anyhow::Result<Vec<PathBuf>> {
     let mut entries: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
     entries.sort();
     if SavedComparison::is_in(path) {
-        let run = entries.iter().find(|entry| is_run(entry));
+        let run =
+            entries.iter().find(|entry| is_run(entry) || RunDir::open(entry).plan().is_file());
         let example = run.map(|run| format!(", such as {}", run.display()));
         bail!("{name} is a comparison; repeat one of its runs{}", example.unwrap_or_default());
     }
@@ -97,6 +98,9 @@ fn is_run(path: &Path) -> bool {
 fn is_plan(path: &Path) -> bool {
     if !is_toml(&path.to_string_lossy()) {
         return false;
+    }
+    if path.ends_with("plan.toml") {
+        return true;
     }
     let table = text_file::read(path).ok().and_then(|text| text.parse::<toml::Table>().ok());
     table.is_none_or(|table| {

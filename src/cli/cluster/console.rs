@@ -4,7 +4,6 @@ use std::ffi::OsString;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, IsTerminal};
 use std::process::{ExitStatus, Stdio};
-use std::sync::mpsc;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
@@ -15,7 +14,7 @@ use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::system::{Cluster, System};
 use rashomon_nemesis::{Node, Schedule};
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
+use tokio::sync::mpsc;
 
 use super::steps::Steps;
 use crate::cli::shared::system::is_inside_sandbox;
@@ -26,7 +25,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 const HELP: &str = "\
 Type a step such as `cut n1 | rest`, `heal`, `kill leader` or `restart`. `!COMMAND` runs a command
-that can reach the nodes, such as `!curl ADDRESS` or `!bash`. `quit` stops the cluster.\n";
+that can reach the nodes, such as `!curl -m 2 ADDRESS`. `quit` stops the cluster.\n";
 
 /// A running cluster, and its user's input.
 pub(super) struct Console<'a> {
@@ -53,14 +52,12 @@ impl Console<'_> {
     pub(super) async fn interact(&mut self) -> anyhow::Result<()> {
         let mut steps = Steps::new(self.store, self.plan.nodes);
         let mut restart_requests = signal(SignalKind::user_defined1())?;
-        let (request_line, mut lines) = read_on_request(self.input.try_clone()?);
+        let mut lines = read_lines(self.input.try_clone()?);
         let has_terminal = self.input.is_terminal();
         let prompt = || {
             if has_terminal {
                 write_stderr("> ");
             }
-            // The reader ends with its input.
-            let _ = request_line.send(());
         };
         print(self.describe_nodes().await + "\n" + HELP);
         prompt();
@@ -88,12 +85,9 @@ impl Console<'_> {
 
     async fn follow(&mut self, line: &str, steps: &mut Steps<'_>) -> anyhow::Result<()> {
         if let Some(command) = line.strip_prefix('!') {
-            // A command must not read the further steps of a script.
-            let input = match self.input.is_terminal() {
-                true => self.input.try_clone()?.into(),
-                false => Stdio::null(),
-            };
-            let status = self.execute(command, input).await?;
+            // A command must not read the further steps. A shell would also take the terminal, and could
+            // not give it back to a process group outside the sandbox.
+            let status = self.execute(command, Stdio::null()).await?;
             if !status.success() {
                 print_stderr!("the command ended with {status}");
             }
@@ -175,16 +169,12 @@ impl Console<'_> {
     }
 }
 
-/// Starts a thread that reads one line of `input` for each request. In between, a command can have the
-/// terminal.
-fn read_on_request(input: File) -> (mpsc::Sender<()>, UnboundedReceiver<String>) {
-    let (request, requests) = mpsc::channel();
-    let (sender, lines) = unbounded_channel();
+/// Starts a thread that reads the lines of `input`.
+fn read_lines(input: File) -> mpsc::Receiver<String> {
+    let (sender, receiver) = mpsc::channel(1);
     std::thread::spawn(move || {
-        let lines = BufReader::new(input).split(b'\n').map_while(io::Result::ok);
-        for ((), line) in requests.into_iter().zip(lines) {
-            let _ = sender.send(String::from_utf8_lossy(&line).into_owned());
-        }
+        let mut lines = BufReader::new(input).split(b'\n').map_while(io::Result::ok);
+        lines.try_for_each(|line| sender.blocking_send(String::from_utf8_lossy(&line).into_owned()))
     });
-    (request, lines)
+    receiver
 }

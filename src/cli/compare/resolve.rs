@@ -170,6 +170,7 @@ fn resolve(arguments: &CompareArguments, earlier: Option<&Setup>) -> anyhow::Res
     }
     let mut nemesis = match request.nemesis {
         Some(Nemesis::Kinds(kinds)) => kinds,
+        Some(Nemesis::Upgrade(_)) => bail!("--nemesis upgrade does not apply to `compare`"),
         Some(_) => bail!("--nemesis swarm does not apply to `compare`; name the kinds"),
         None => FaultKinds([FaultKind::Partition].into()),
     };

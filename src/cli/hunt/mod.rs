@@ -133,6 +133,9 @@ fn search_space(arguments: &HuntArguments) -> anyhow::Result<(SelectedStore, Sto
     let mut space = stores.space_of_workloads(request.nodes, options.workloads(&*store.0)?)?;
     match &request.nemesis {
         Some(Nemesis::Kinds(kinds)) => space = space.with_fault_kinds(kinds)?,
+        Some(Nemesis::Upgrade(_)) => {
+            bail!("--nemesis upgrade: a hunt upgrades any store with a new version; leave it out");
+        }
         Some(_) => bail!("--nemesis: a hunt mixes faults by itself; name their kinds"),
         None => {}
     }

@@ -1,130 +1,145 @@
-//! Rolling upgrades of a cluster to a new database binary.
+//! Rolling upgrades of a cluster to a new version of its store.
 //!
-//! Each node is started through a symbolic link in its directory. The admin action `upgrade` points
-//! that link at the new binary. The node runs the new binary after its next restart, whichever
-//! fault causes the restart.
+//! The admin actions `upgrade` and `downgrade` choose a node's version. The node runs that after its next
+//! restart, whichever fault causes the restart.
 
 use std::collections::BTreeMap;
-use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::{fs, io};
+use std::sync::OnceLock;
+use std::time::Instant;
 
-use parking_lot::Mutex;
+use rashomon_harness::internal::planning::upgrade::{DOWNGRADE, UPGRADE};
 use rashomon_nemesis::Node;
 use rashomon_nemesis::internal::inject::hosts::confinement::Confinement;
 use rashomon_nemesis::internal::inject::processes::process::Launch;
+use rashomon_nemesis::internal::inject::processes::version::{Version, VersionSwitch};
 
 use crate::settings::binary::CommonSettings;
 
-/// The name of the admin action that upgrades a node.
-pub(crate) const UPGRADE_ACTION: &str = "upgrade";
+/// The way in which one version of a node is started.
+pub(crate) type NodeStart = (Launch, Option<Confinement>);
 
 /// Returns the names of the admin `actions`, plus `upgrade` if the user has set `upgrade=PATH`.
 pub(crate) fn admin_actions(actions: &[&str], common: &CommonSettings) -> Vec<String> {
-    let upgrade = common.upgrade.as_ref().map(|_| UPGRADE_ACTION);
+    let upgrade = common.upgrade.as_ref().map(|_| UPGRADE);
     actions.iter().copied().chain(upgrade).map(String::from).collect()
 }
 
-/// The old and new binaries of a rolling upgrade, and each node's symbolic link to one of them.
-/// Clones share their state.
+/// The old and the new binary of a database.
 #[derive(Clone, Debug)]
-pub(crate) struct Upgrade {
+pub(crate) struct Binaries {
     old: PathBuf,
     new: PathBuf,
-    links: Arc<Mutex<BTreeMap<Node, PathBuf>>>,
 }
 
-impl Upgrade {
-    /// Returns the upgrade from `program` to the binary of the `upgrade=PATH` setting, if that is
-    /// set.
+impl Binaries {
+    /// Returns `program` and the binary of the setting `upgrade=PATH`, if that is set.
     pub(crate) fn of(program: &Path, common: &CommonSettings) -> Option<Self> {
-        let new = common.upgrade.clone()?;
-        Some(Upgrade { old: program.to_owned(), new, links: Arc::default() })
+        Some(Binaries { old: program.to_owned(), new: common.upgrade.clone()? })
     }
 
-    /// Makes `launch` start the binary through a symbolic link. A node that joins after the upgrade
-    /// has begun gets the new binary, because an upgraded cluster may reject a node that runs the
-    /// old one.
-    pub(crate) fn launch_through_symlink(
-        &self,
-        node: Node,
-        launch: &mut Launch,
-        confinement: Option<&mut Confinement>,
-    ) -> io::Result<()> {
-        let mut links = self.links.lock();
-        let has_begun = links.values().any(|link| self.points_to_new_binary(link));
-        let name = self.old.file_name().unwrap_or_default();
-        let link = std::path::absolute(launch.log.with_file_name(name))?;
-        replace_symlink(&link, if has_begun { &self.new } else { &self.old })?;
+    /// Returns the `old` start with the new binary.
+    pub(crate) fn upgrade(&self, old: &NodeStart) -> NodeStart {
+        let (mut launch, mut confinement) = old.clone();
         if launch.program == self.old {
-            launch.program.clone_from(&link);
+            launch.program.clone_from(&self.new);
         }
         for argument in launch.args.iter_mut().filter(|it| **it == self.old.as_os_str()) {
-            *argument = link.clone().into();
+            *argument = self.new.clone().into();
         }
-        if let Some(confinement) = confinement {
+        if let Some(confinement) = &mut confinement {
             confinement.keep_visible(&self.new);
         }
-        links.insert(node, link);
-        Ok(())
-    }
-
-    /// Points the symbolic link of `node` at the new binary, which the node runs after its next
-    /// restart.
-    pub(crate) fn switch_to_new_binary(&self, node: Node) -> Result<String, String> {
-        let links = self.links.lock();
-        let link = links.get(&node).ok_or_else(|| format!("{node} is not a member"))?;
-        if self.points_to_new_binary(link) {
-            return Err(format!("{node} was upgraded already"));
-        }
-        replace_symlink(link, &self.new).map_err(|error| format!("{}: {error}", link.display()))?;
-        Ok(format!("after its next restart, the node will run {}", self.new.display()))
-    }
-
-    fn points_to_new_binary(&self, link: &Path) -> bool {
-        fs::read_link(link).is_ok_and(|target| target == self.new)
+        (launch, confinement)
     }
 }
 
-/// Creates or replaces `link` atomically, because the node may be starting.
-fn replace_symlink(link: &Path, target: &Path) -> io::Result<()> {
-    let temporary = link.with_file_name("next-binary");
-    symlink(std::path::absolute(target)?, &temporary)?;
-    fs::rename(temporary, link)
+/// The versions of the nodes that have two.
+#[derive(Debug, Default)]
+pub(crate) struct Versions {
+    switches: BTreeMap<Node, VersionSwitch>,
+    /// The instant that the history's times count from.
+    origin: OnceLock<Instant>,
+}
+
+impl Versions {
+    /// Returns the switch of a `node` that is about to start. One that joins after the upgrade has begun
+    /// gets the new version, because an upgraded cluster may reject the old one.
+    pub(crate) fn add(&mut self, node: Node) -> VersionSwitch {
+        let switch = VersionSwitch::default();
+        if self.switches.values().any(|other| other.chosen() == Version::New) {
+            switch.choose(Version::New);
+        }
+        self.switches.insert(node, switch.clone());
+        switch
+    }
+
+    pub(crate) fn begin(&self, origin: Instant) {
+        self.origin.get_or_init(|| origin);
+    }
+
+    /// Performs the admin `action` at `node`, if it is one that chooses a version.
+    pub(crate) fn perform(&self, action: &str, node: Node) -> Option<Result<String, String>> {
+        let (version, name) = match action {
+            UPGRADE => (Version::New, "new"),
+            DOWNGRADE => (Version::Old, "old"),
+            _ => return None,
+        };
+        Some(match self.switches.get(&node)?.choose(version) == version {
+            true => Err(format!("{node} has the {name} version already")),
+            false => Ok(format!("after its next restart, the node will run the {name} version")),
+        })
+    }
+
+    /// Says when each node ran which version, if the nodes have two. `names` are their own names.
+    pub(crate) fn describe(&self, names: &[String]) -> Option<String> {
+        let origin = *self.origin.get().filter(|_| !self.switches.is_empty())?;
+        let describe_change = |(instant, version): (Instant, Version)| {
+            let verb = if version == Version::New { "upgraded" } else { "rolled back" };
+            format!("{verb} at {:.1} s", instant.saturating_duration_since(origin).as_secs_f64())
+        };
+        let describe_node = |(node, switch): (&Node, &VersionSwitch)| {
+            let name = names.get(usize::from(node.0) - 1).cloned().unwrap_or(node.to_string());
+            let changes: Vec<String> = switch.changes().into_iter().map(describe_change).collect();
+            match changes.is_empty() {
+                true => format!("{name} not upgraded"),
+                false => format!("{name} {}", changes.join(", ")),
+            }
+        };
+        let nodes: Vec<String> = self.switches.iter().map(describe_node).collect();
+        Some(format!("versions: {}", nodes.join("; ")))
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use rashomon_nemesis::Node;
-    use rashomon_nemesis::internal::inject::processes::process::Launch;
-
     use super::*;
 
     #[test]
-    fn only_upgraded_nodes_and_later_members_start_the_new_binary() {
-        let directory = tempfile::tempdir().unwrap();
+    fn the_new_binary_replaces_the_old_one_in_the_program_and_its_arguments() {
         let (old, new) = (Path::new("/old/db"), Path::new("/new/db"));
         let common = CommonSettings { upgrade: Some(new.into()), ..CommonSettings::default() };
         assert_eq!(admin_actions(&["compact"], &common), ["compact", "upgrade"]);
         assert_eq!(admin_actions(&["compact"], &CommonSettings::default()), ["compact"]);
-        let upgrade = Upgrade::of(old, &common).unwrap();
-        let start = |node: u16| {
-            let data = directory.path().join(node.to_string());
-            fs::create_dir(&data).unwrap();
-            let log = data.join("log");
-            let mut launch = Launch { program: old.into(), args: vec![old.into()], data, log };
-            upgrade.launch_through_symlink(Node(node), &mut launch, None).unwrap();
-            assert_eq!(launch.program, launch.args[0]);
-            launch.program
+        let launch = |binary: &Path| Launch {
+            program: binary.into(),
+            args: vec![binary.into(), "--flag".into()],
+            data: "data".into(),
+            log: "log".into(),
         };
-        let (first, second) = (start(1), start(2));
-        assert_eq!(
-            upgrade.switch_to_new_binary(Node(2)).unwrap(),
-            "after its next restart, the node will run /new/db"
-        );
-        assert_eq!(upgrade.switch_to_new_binary(Node(2)).unwrap_err(), "n2 was upgraded already");
-        let targets = [first, second, start(3)].map(|link| fs::read_link(link).unwrap());
-        assert_eq!(targets, [old, new, new]);
+        let (upgraded, _) = Binaries::of(old, &common).unwrap().upgrade(&(launch(old), None));
+        assert_eq!(upgraded, launch(new));
+    }
+
+    #[test]
+    fn only_upgraded_nodes_and_later_members_get_the_new_version() {
+        let mut versions = Versions::default();
+        assert_eq!(versions.perform(UPGRADE, Node(1)), None, "the store may have its own action");
+        let [first, second] = [1, 2].map(|number| versions.add(Node(number)));
+        assert!(versions.perform(DOWNGRADE, Node(2)).unwrap().is_err());
+        assert!(versions.perform(UPGRADE, Node(2)).unwrap().is_ok());
+        assert!(versions.perform(UPGRADE, Node(2)).unwrap().is_err());
+        let chosen = [first, second, versions.add(Node(3))].map(|switch| switch.chosen());
+        assert_eq!(chosen, [Version::Old, Version::New, Version::New]);
     }
 }

@@ -76,6 +76,8 @@ pub(crate) struct StoreFileDefinition {
     /// The warning about a setting that the Compose file does not use.
     unused_setting: Option<String>,
     file: Arc<File>,
+    /// The same file with the settings of its `[upgrade]`.
+    new_version: Option<Arc<File>>,
     /// The file's directory, which is the working directory of its commands.
     directory: Arc<Path>,
     functions: &'static [&'static str],
@@ -170,6 +172,7 @@ impl StoreFileDefinition {
         if let Some(text) = &implied {
             file.take_clocks_from_variables(&settings, text);
         }
+        let new_version = file.read_new_version(Path::new(path), directory, &settings)?;
         let mut unused_setting = None;
         if let (Some(_), Some(project)) = (&implied, &file.project)
             && let Err(why) = project.check_settings(file.settings.keys())
@@ -194,12 +197,18 @@ impl StoreFileDefinition {
             is_implied: implied.is_some(),
             unused_setting,
             file: file.into(),
+            new_version: new_version.map(Arc::new),
             directory: directory.into(),
             functions,
             workloads,
             found_missing: Mutex::default(),
             unimplemented: Mutex::default(),
         })
+    }
+
+    /// Returns the file of each version.
+    fn versions(&self) -> impl Iterator<Item = &Arc<File>> {
+        [&self.file].into_iter().chain(&self.new_version)
     }
 
     fn needs_user_ids(&self) -> bool {
@@ -313,7 +322,9 @@ impl System for StoreFileDefinition {
             ),
             declared_outages: self.file.unavailable.clone(),
             custom_faults: self.file.custom_faults.keys().cloned().collect(),
-            admin_actions: self.file.admin.keys().cloned().collect(),
+            admin_actions: (self.file.admin.keys().cloned())
+                .chain(self.file.version_actions().iter().map(ToString::to_string))
+                .collect(),
             // Many stores reject a write of `null`.
             unsuited_to_hunts: if self.file.deletes_by_writing_null() { &["delete"] } else { &[] },
             rejects_repeated_orders: true,
@@ -358,7 +369,7 @@ impl System for StoreFileDefinition {
 
     #[cfg(target_os = "linux")]
     fn prepare(&self) -> Result<(), SystemError> {
-        for node in self.file.topology.descriptions() {
+        for node in self.versions().flat_map(|file| file.topology.descriptions()) {
             let Some(image) = &node.image else { continue };
             let Err(error) = containers::image::unpack_cached(image, &self.directory) else {
                 continue;
@@ -406,6 +417,12 @@ impl System for StoreFileDefinition {
             .map(|command| (command, self.directory.to_path_buf()));
         // Runs record these texts and paths, so they must not hold the values of variables.
         inputs.commands.extend(self.file.command_texts().iter().map(|it| redact(it)));
+        for command in self.new_version.iter().flat_map(|file| file.command_texts()) {
+            let command = redact(&command);
+            if !inputs.commands.contains(&command) {
+                inputs.commands.push(command);
+            }
+        }
         if self.file.command_setup.is_embedded {
             inputs.commands.retain(|it| it != clients::test_commands::EMBEDDED_START);
         }
@@ -427,9 +444,11 @@ impl System for StoreFileDefinition {
         inputs.mounted_directories.extend(of_containers.mounted_directories);
         inputs.mounted_files.extend(of_containers.mounted_files);
         #[cfg(target_os = "linux")]
-        for name in
-            BTreeSet::from_iter(self.file.topology.descriptions().flat_map(|node| &node.image))
-        {
+        for name in BTreeSet::from_iter(
+            self.versions()
+                .flat_map(|file| file.topology.descriptions())
+                .flat_map(|node| &node.image),
+        ) {
             inputs
                 .supporting_files
                 .extend(containers::image::identifying_file(name, &self.directory));
@@ -470,7 +489,9 @@ impl StoreFileDefinition {
             true => HealingJournal::none(),
             false => HealingJournal::begin(directory, &self.file, &self.original_path())?,
         };
-        let store = StoreFileCluster::new(&self.file, &self.directory, plan, directory, journal)?;
+        let mut store =
+            StoreFileCluster::new(&self.file, &self.directory, plan, directory, journal)?;
+        store.new_version.clone_from(&self.new_version);
         // Try a custom workload's model and generator programs first, so that their errors are
         // reported before any node starts.
         if let Some(model) = plan.workload.custom().and_then(|it| it.program.as_ref()) {

@@ -11,5 +11,7 @@ mod outputs;
 mod run_options;
 mod snapshot;
 #[cfg(target_os = "linux")]
+mod rolling_upgrade;
+#[cfg(target_os = "linux")]
 mod store_loop;
 mod trace;

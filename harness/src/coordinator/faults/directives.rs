@@ -27,6 +27,7 @@ use crate::events::crash_points::{ADMIN, CRASH_POINT, DISK_ERROR};
 use crate::events::fault_log;
 use crate::notes::observation::Observation;
 use crate::operation::entry::nanoseconds;
+use crate::planning::upgrade::{DOWNGRADE, UPGRADE};
 
 /// A request for a crash point, admin action or custom fault, from the run to the live driver.
 #[derive(Debug)]
@@ -119,8 +120,10 @@ impl FaultScheduler {
         if self.quiet.is_active(out.now) {
             return true;
         }
-        let is_admin = matches!(step.kind, StepKind::Admin { .. });
-        let candidates = if is_admin { self.cluster.up() } else { self.cluster.nodes.clone() };
+        // A node that is down can still be given the version of its next start.
+        let needs_process = matches!(&step.kind, StepKind::Admin { action, .. }
+            if ![UPGRADE, DOWNGRADE].contains(&action.as_str()));
+        let candidates = if needs_process { self.cluster.up() } else { self.cluster.nodes.clone() };
         let nodes = self.resolve_nodes(number, targets, candidates);
         self.on_step_acting(step);
         let acts_now = !nodes.is_empty() && step.crash_point().is_none();

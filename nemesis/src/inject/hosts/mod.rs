@@ -35,7 +35,8 @@ use crate::inject::disk::volume::Volume;
 use crate::inject::injector::InjectError;
 use crate::inject::link::LinkImpact;
 use crate::inject::processes::child::{LogFilter, SpawnEnvironment};
-use crate::inject::processes::process::{Launch, NodeProcess};
+use crate::inject::processes::process::{Launch, NodeProcess, OtherVersion};
+use crate::inject::processes::version::VersionSwitch;
 use crate::inject::supervisor::Supervisor;
 use crate::language::fault::link_fault::LinkFault;
 use crate::language::grudge::Grudge;
@@ -518,6 +519,38 @@ impl Hosts {
         launch: Launch,
         confinement: Option<Confinement>,
     ) -> Result<NodeProcess, InjectError> {
+        let (launch, environment) = self.prepare_start(node, launch, confinement)?;
+        Ok(NodeProcess::start_in(node, launch, environment)?)
+    }
+
+    /// Like [`start`](Self::start), for a node with an old and a new version. Each of its starts has the
+    /// version that `switch` chooses.
+    ///
+    /// # Errors
+    /// Fails like [`start`](Self::start).
+    pub fn start_upgradable(
+        &self,
+        node: Node,
+        mut versions: [(Launch, Option<Confinement>); 2],
+        switch: VersionSwitch,
+    ) -> Result<NodeProcess, InjectError> {
+        if switch.on_start() {
+            versions.reverse();
+        }
+        let [(launch, confinement), (other_launch, other_confinement)] = versions;
+        let mut process = self.start(node, launch, confinement)?;
+        let (launch, environment) = self.prepare_start(node, other_launch, other_confinement)?;
+        process.other_version = Some(OtherVersion { launch, environment, switch });
+        Ok(process)
+    }
+
+    /// Returns the command and the environment that start `launch` on the host of `node`.
+    fn prepare_start(
+        &self,
+        node: Node,
+        launch: Launch,
+        confinement: Option<Confinement>,
+    ) -> Result<(Launch, SpawnEnvironment), InjectError> {
         let supervisor = self.supervisors.get(&node).cloned();
         let exchange = self.exchanges.get(&node).cloned();
         if let (Some(supervisor), Some(exchange)) = (&supervisor, &exchange) {
@@ -526,8 +559,7 @@ impl Hosts {
         let environment = self.environment(node, confinement);
         let has_host = environment.host.is_some() || environment.loopback.is_some();
         let launch = if has_host { launch } else { self.launch(node, launch)? };
-        let environment = SpawnEnvironment { supervisor, exchange, ..environment };
-        Ok(NodeProcess::start_in(node, launch, environment)?)
+        Ok((launch, SpawnEnvironment { supervisor, exchange, ..environment }))
     }
 
     /// Returns what puts the processes of `node` on its host, and confines them.

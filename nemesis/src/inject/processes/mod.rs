@@ -5,3 +5,4 @@ pub mod connection_watch;
 pub(crate) mod crash_signal;
 pub mod guest;
 pub mod process;
+pub mod version;

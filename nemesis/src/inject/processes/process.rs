@@ -22,6 +22,7 @@ use tokio::task::JoinSet;
 
 use crate::inject::processes::child::{Child, LogCopier, SpawnEnvironment};
 use crate::inject::processes::guest::{Guest, GuestCommand, Guests};
+use crate::inject::processes::version::VersionSwitch;
 use crate::language::fault::node_fault::Percent;
 use crate::language::nodes::Node;
 use crate::os::journal::identity::Identity;
@@ -84,12 +85,22 @@ pub enum ProcessError {
     },
 }
 
+/// The version of a node's program that is not running.
+#[derive(Debug)]
+pub(crate) struct OtherVersion {
+    pub(crate) launch: Launch,
+    pub(crate) environment: SpawnEnvironment,
+    pub(crate) switch: VersionSwitch,
+}
+
 /// The process of a node, either running or stopped and ready to be restarted.
 #[derive(Debug)]
 pub struct NodeProcess {
     node: Node,
     launch: Launch,
     environment: SpawnEnvironment,
+    /// Set if the node can be upgraded.
+    pub(crate) other_version: Option<OtherVersion>,
     /// The clean-up journal in which the process is recorded.
     journal: CleanupJournal,
     child: Child,
@@ -163,6 +174,7 @@ impl NodeProcess {
             launch,
             host_processes: environment.host_processes(),
             environment,
+            other_version: None,
             journal,
             child,
             log_copier,
@@ -533,6 +545,10 @@ impl NodeProcess {
             self.wait_for_host_processes().await;
         }
         (self.is_paused, self.original_memory_limit) = (false, None);
+        if let Some(other) = self.other_version.as_mut().filter(|other| other.switch.on_start()) {
+            std::mem::swap(&mut self.launch, &mut other.launch);
+            std::mem::swap(&mut self.environment, &mut other.environment);
+        }
         (self.child, self.stdin_pipe, self.entry, self.log_copier) =
             spawn_node(self.node, &self.launch, &self.environment, &self.journal)?;
         self.status = None;

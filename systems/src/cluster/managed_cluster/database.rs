@@ -26,7 +26,7 @@ use crate::cluster::monitor::DataLossFault;
 use crate::cluster::monitor::replicas::ReplicaProperties;
 use crate::cluster::monitor::restarts::{Needs, RestartPolicy};
 use crate::cluster::monitor::rules::Rules;
-use crate::cluster::upgrade::Upgrade;
+use crate::cluster::upgrade::NodeStart;
 use crate::settings::config_file::Configuration;
 
 /// A database whose nodes Rashomon starts and stops itself.
@@ -226,9 +226,15 @@ pub(crate) trait Database: DatabaseApi {
         Box::pin(async {})
     }
 
-    /// Returns the old and new binaries of a rolling upgrade, if the user has set `upgrade=PATH`.
-    fn upgrade(&self) -> Option<&Upgrade> {
-        None
+    /// Returns how the new version of a rolling upgrade starts at `endpoint`, if there is one. `old` is the
+    /// node's first version, and `endpoints` are the members.
+    fn new_version(
+        &self,
+        _endpoint: Endpoint,
+        _endpoints: &Endpoints,
+        _old: &NodeStart,
+    ) -> io::Result<Option<NodeStart>> {
+        Ok(None)
     }
 
     /// Returns the anomalies that the database's own documentation warns of for the current

@@ -69,7 +69,7 @@ use crate::cluster::monitor::replicas::ReplicaProperties;
 use crate::cluster::monitor::restarts::RestartPolicy;
 use crate::cluster::monitor::{DataLossFault, Monitor};
 use crate::cluster::supervision::{self, NodeSupervisors};
-use crate::cluster::upgrade;
+use crate::cluster::upgrade::Versions;
 use database::{Database, MembershipRequest, MembershipResult};
 use health::HealthChecks;
 use node_files::NodeFiles;
@@ -236,20 +236,25 @@ fn start_process(
     hosts: &mut Hosts,
     database: &dyn Database,
     supervision: &NodeSupervisors,
+    versions: &mut Versions,
+    endpoints: &Endpoints,
     node: Node,
-    mut launch: Launch,
+    launch: Launch,
 ) -> Result<NodeProcess, SystemError> {
     hosts.check_port(node, database.port_of(node)).map_err(InjectError::from)?;
     attach_exchange(hosts, node, &launch)?;
     supervision.attach_supervisor(hosts, node, &launch)?;
-    let mut confinement = database.confinement(endpoint(hosts, database, node), &launch);
+    let endpoint = endpoint(hosts, database, node);
+    let confinement = database.confinement(endpoint, &launch);
     supervision.watch_files(node, &launch, confinement.as_ref());
-    if let Some(upgrade) = database.upgrade() {
-        let what = format!("cannot prepare the upgrade of {node}");
-        let prepared = upgrade.launch_through_symlink(node, &mut launch, confinement.as_mut());
-        prepared.map_err(|source| SystemError::Io { what, source })?;
-    }
-    Ok(hosts.start(node, launch, confinement)?)
+    let old = (launch, confinement);
+    let new = database.new_version(endpoint, endpoints, &old).map_err(|source| {
+        SystemError::Io { what: format!("cannot prepare the new version of {node}"), source }
+    })?;
+    Ok(match new {
+        Some(new) => hosts.start_upgradable(node, [old, new], versions.add(node))?,
+        None => hosts.start(node, old.0, old.1)?,
+    })
 }
 
 /// A running cluster of a database.
@@ -272,6 +277,7 @@ pub(crate) struct ManagedCluster {
     startup_duration: Duration,
     restarts: AfterRestartTasks,
     jobs: SetupJobs,
+    versions: Versions,
     health: HealthChecks,
     /// The host of the commands on the clients' side, if there are any.
     command_host: Option<CommandHost>,
@@ -326,6 +332,7 @@ impl ManagedCluster {
             startup_duration: Duration::ZERO,
             restarts: AfterRestartTasks::default(),
             jobs: SetupJobs::default(),
+            versions: Versions::default(),
             health: HealthChecks::default(),
             command_host: None,
             files,
@@ -384,7 +391,16 @@ impl ManagedCluster {
             self.faults.monitor.allow_completion(node);
         }
         let hosts = self.faults.injector.hosts_mut();
-        let process = start_process(hosts, &*self.database, &self.supervision, node, launch)?;
+        let endpoints = self.handle.members.current();
+        let process = start_process(
+            hosts,
+            &*self.database,
+            &self.supervision,
+            &mut self.versions,
+            &endpoints,
+            node,
+            launch,
+        )?;
         self.faults.monitor.set_supervisor(node, hosts.supervisors().get(&node).cloned());
         self.faults.injector.join(process);
         let policy = self.database.restart_policy(node);
@@ -463,6 +479,10 @@ impl ManagedCluster {
 impl Cluster for ManagedCluster {
     fn client(&self, number: u16, process: u64) -> Result<Box<dyn Client>, SystemError> {
         self.handle.client(number, process)
+    }
+
+    fn begin(&self, origin: Instant) {
+        self.versions.begin(origin);
     }
 
     fn leader(&self) -> BoxFuture<'_, Option<Leader>> {
@@ -572,8 +592,8 @@ impl Cluster for ManagedCluster {
     }
 
     fn admin(&self, action: &str, node: Node) -> BoxFuture<'static, Result<String, String>> {
-        match self.database.upgrade().filter(|_| action == upgrade::UPGRADE_ACTION) {
-            Some(upgrade) => Box::pin(std::future::ready(upgrade.switch_to_new_binary(node))),
+        match self.versions.perform(action, node) {
+            Some(result) => Box::pin(std::future::ready(result)),
             None => self.handle.admin(action, node),
         }
     }
@@ -795,6 +815,7 @@ impl Cluster for ManagedCluster {
             self.health.interrupt().await;
             let mut figures = self.describe_restarts();
             figures.extend(self.database.note_on_shared_files());
+            figures.extend(self.versions.describe(&self.database.node_names()));
             if !figures.is_empty() {
                 let notes = figures.into_iter().map(Note::measurement);
                 // An unwritable run directory is reported when the history is written.

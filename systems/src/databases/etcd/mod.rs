@@ -60,7 +60,7 @@ use crate::cluster::managed_cluster::{self};
 use crate::cluster::monitor::DataLossFault;
 use crate::cluster::monitor::replicas::ReplicaProperties;
 use crate::cluster::monitor::rules::{GO_PANIC_PATTERNS, Rules};
-use crate::cluster::upgrade::{self, Upgrade};
+use crate::cluster::upgrade::{self, Binaries, NodeStart};
 use crate::databases::start::start_cluster;
 use crate::entry::SystemEntry;
 use crate::settings::binary;
@@ -272,7 +272,7 @@ impl System for Etcd {
                 chosen: self.common.chosen.clone(),
                 requests_progress: self.common.has_stress(Stress::Progress)
                     && version >= Version::FIRST_WITH_PROGRESS_REQUESTS,
-                upgrade: Upgrade::of(&program, &self.common),
+                upgrade: Binaries::of(&program, &self.common),
                 revisions: Arc::default(),
                 compacting: Arc::default(),
                 program,
@@ -301,7 +301,7 @@ struct EtcdGateway {
     /// Whether long-lived watches request a progress notification when they start.
     requests_progress: bool,
     program: PathBuf,
-    upgrade: Option<Upgrade>,
+    upgrade: Option<Binaries>,
     version: Version,
     config: Option<Configuration>,
     /// Extra etcd settings for every member, such as the snapshot interval.
@@ -343,8 +343,13 @@ impl Database for EtcdGateway {
         self.revisions.take_finding().into_iter().collect()
     }
 
-    fn upgrade(&self) -> Option<&Upgrade> {
-        self.upgrade.as_ref()
+    fn new_version(
+        &self,
+        _: Endpoint,
+        _: &Endpoints,
+        old: &NodeStart,
+    ) -> io::Result<Option<NodeStart>> {
+        Ok(self.upgrade.as_ref().map(|binaries| binaries.upgrade(old)))
     }
 
     fn needs_clean_exit(&self) -> bool {

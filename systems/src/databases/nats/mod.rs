@@ -51,7 +51,7 @@ use crate::cluster::managed_cluster::{self};
 use crate::cluster::monitor::DataLossFault;
 use crate::cluster::monitor::replicas::ReplicaProperties;
 use crate::cluster::monitor::rules::{GO_PANIC_PATTERNS, Rules};
-use crate::cluster::upgrade::{self, Upgrade};
+use crate::cluster::upgrade::{self, Binaries, NodeStart};
 use crate::databases::start::start_cluster;
 use crate::entry::SystemEntry;
 use crate::settings::binary;
@@ -302,7 +302,7 @@ impl System for Nats {
             let has_logs = plan.workload.functions.contains(&"send");
             let servers = NatsCluster {
                 settings: self.clone(),
-                upgrade: Upgrade::of(&program, &self.common),
+                upgrade: Binaries::of(&program, &self.common),
                 peers: Arc::new(StreamReplicas::new(stream_name(has_logs), replicas)),
                 compacting: Arc::default(),
                 padding: Padding::of(&self.common, plan),
@@ -350,7 +350,7 @@ struct NatsCluster {
     choices: Choices,
     /// The most recently reported sequence number of the stream's last message.
     last_sequence: Arc<AtomicU64>,
-    upgrade: Option<Upgrade>,
+    upgrade: Option<Binaries>,
     peers: Arc<StreamReplicas>,
     /// A lock that is held during the admin action `compact-log`, so that only one runs at a time.
     compacting: Arc<tokio::sync::Mutex<()>>,
@@ -402,8 +402,13 @@ impl Database for NatsCluster {
         Box::pin(self.peers.restore_replica_count(endpoints))
     }
 
-    fn upgrade(&self) -> Option<&Upgrade> {
-        self.upgrade.as_ref()
+    fn new_version(
+        &self,
+        _: Endpoint,
+        _: &Endpoints,
+        old: &NodeStart,
+    ) -> io::Result<Option<NodeStart>> {
+        Ok(self.upgrade.as_ref().map(|binaries| binaries.upgrade(old)))
     }
 
     fn timer_speed(&self) -> u16 {

@@ -11,5 +11,6 @@ pub mod schema;
 pub(crate) mod settings;
 mod size;
 pub(crate) mod template;
+mod upgrade;
 pub(crate) mod validation;
 mod vary;

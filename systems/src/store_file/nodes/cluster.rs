@@ -39,6 +39,8 @@ use crate::store_file::format::template::{
 #[derive(Clone)]
 pub(crate) struct StoreFileCluster {
     pub(crate) file: Arc<File>,
+    /// The file of the new version, if there is a rolling upgrade.
+    pub(crate) new_version: Option<Arc<File>>,
     pub(crate) http: Http,
     /// The working directory of commands.
     pub(crate) directory: Arc<Path>,
@@ -89,6 +91,7 @@ impl StoreFileCluster {
         let first_id = if file.starts_nodes() { 0 } else { external::first_request_id() };
         Ok(StoreFileCluster {
             file: file.clone(),
+            new_version: None,
             http,
             directory: directory.clone(),
             run: run.clone(),
@@ -109,6 +112,13 @@ impl StoreFileCluster {
             #[cfg(target_os = "linux")]
             launched: Default::default(),
         })
+    }
+
+    /// Returns this cluster with the file of its new version, if it has one.
+    #[cfg(target_os = "linux")]
+    pub(super) fn upgraded(&self) -> Option<Self> {
+        let file = self.new_version.clone()?;
+        Some(StoreFileCluster { file, launched: Default::default(), ..self.clone() })
     }
 
     /// Fills in the placeholders of a command or request for a node.

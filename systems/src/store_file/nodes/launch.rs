@@ -38,6 +38,7 @@ use crate::cluster::managed_cluster::health::HealthCheck;
 use crate::cluster::managed_cluster::{self, scratch_directory};
 use crate::cluster::monitor::restarts::{Needs, RestartPolicy};
 use crate::cluster::monitor::rules::Rules;
+use crate::cluster::upgrade::NodeStart;
 use crate::store_file::containers::compose::Service;
 use crate::store_file::containers::compose::published::Publication;
 use crate::store_file::containers::dependencies::LaunchedNode;
@@ -480,6 +481,18 @@ impl Database for StoreFileCluster {
 
     fn confinement(&self, endpoint: Endpoint, _: &Launch) -> Option<Confinement> {
         self.launched.lock().get(&endpoint.node)?.confinement.clone()
+    }
+
+    fn new_version(
+        &self,
+        endpoint: Endpoint,
+        endpoints: &Endpoints,
+        _: &NodeStart,
+    ) -> io::Result<Option<NodeStart>> {
+        let Some(upgraded) = self.upgraded() else { return Ok(None) };
+        let launch = upgraded.launch(endpoint.node, endpoints, &self.run)?;
+        let confinement = upgraded.confinement(endpoint, &launch);
+        Ok(Some((launch, confinement)))
     }
 
     fn note_on_shared_files(&self) -> Option<String> {

@@ -29,6 +29,7 @@ use super::ports::Ports;
 use super::roles::Role;
 use super::settings::{self, CLOCKS_SETTING};
 use super::template::{ListFormat, MemberScope, NodeScope, Template};
+use super::upgrade::Upgrade;
 use super::validation::place_of;
 use super::vary::SettingValues;
 use crate::cluster::monitor::rules::{ExpectedExit, Pattern, Rules};
@@ -70,6 +71,8 @@ pub(crate) struct File {
     /// The entries of `vary` whose setting the user has not given.
     #[serde(skip)]
     pub(crate) variations: Vec<Variation>,
+    /// The new version of a rolling upgrade.
+    pub(super) upgrade: Option<Upgrade>,
     /// The store's name in reports and in the names of runs: letters, digits, hyphens, underscores
     /// and dots. Default: the file's path.
     pub(crate) name: Option<String>,
