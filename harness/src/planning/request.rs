@@ -245,7 +245,9 @@ impl Request {
     /// Returns the fault kinds that `--nemesis all` requested but `plan` omits, because the system
     /// does not support them.
     fn skipped_faults(&self, plan: &Plan) -> FaultKinds {
-        let Some(Nemesis::Kinds(requested)) = &self.nemesis else { return FaultKinds::default() };
+        let Some(Nemesis::Kinds(requested) | Nemesis::Upgrade(requested)) = &self.nemesis else {
+            return FaultKinds::default();
+        };
         FaultKinds(requested.0.difference(&plan.faults.kinds().0).copied().collect())
     }
 }

@@ -44,7 +44,12 @@ pub(super) fn with_upgrade(
         return Err(Unsuitable("--nemesis upgrade: --time-limit must be at most 1h".into()));
     }
     let turns = turns(nodes, has_action(DOWNGRADE), seed);
-    let others = faults.steps().map(|(_, step)| step);
+    // Random faults number only the nodes that they may hit, but a schedule names the real ones.
+    let exposed = nodes.iter().copied().collect();
+    let others = faults.steps().map(|(_, mut step)| {
+        step.fault_mut().into_iter().for_each(|fault| fault.renumber(&exposed));
+        step
+    });
     Ok(FaultPlan::Given(Schedule::new(seed, others.chain(steps_of(&turns, time)).collect())))
 }
 

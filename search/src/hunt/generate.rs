@@ -10,6 +10,7 @@ use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use rashomon_harness::internal::judge::fault_kinds::{KILL, POWER_LOSS};
+use rashomon_harness::internal::planning::upgrade::UPGRADE;
 use rashomon_harness::internal::system::variation::{Variation, log_uniform};
 use rashomon_harness::internal::workload::commands::Commands;
 use rashomon_harness::internal::workload::name::WorkloadName;
@@ -20,7 +21,7 @@ use rashomon_nemesis::internal::language::schedule::step::Step;
 use rashomon_nemesis::internal::language::schedule::step::StepKind;
 
 use super::drill::FIRST_DRILLS;
-use super::search_space::store_config::{StoreConfig, VERSION_ACTIONS};
+use super::search_space::store_config::StoreConfig;
 use super::search_space::{Space, workload_weight};
 use super::state::Hunt;
 use super::timeline::Timeline;
@@ -325,9 +326,7 @@ impl Generator<'_> {
             }
         }
         let is_shutdown = |it: &Step| matches!(it.fault(), Some(Fault::Shutdown(..)));
-        let needs_restart = |it: &Step| {
-            harms_disk(it) || it.admin_action().is_some_and(|name| VERSION_ACTIONS.contains(&name))
-        };
+        let needs_restart = |it: &Step| harms_disk(it) || it.admin_action() == Some(UPGRADE);
         let is_wanted =
             if chosen.iter().any(needs_restart) { is_shutdown } else { walk::takes_out_of_service };
         if !chosen.iter().any(is_wanted) {

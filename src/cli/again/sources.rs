@@ -78,7 +78,9 @@ fn plans_in(path: &Path) -> anyhow::Result<Vec<PathBuf>> {
     for entry in entries {
         // Saved scripts are unpacked in a hidden directory.
         let is_hidden = entry.file_name().is_some_and(|it| it.as_encoded_bytes().starts_with(b"."));
-        if !is_hidden && (entry.is_dir() || is_plan(&entry)) {
+        // A link to a directory may lead back here.
+        let is_searched = entry.is_dir() && !entry.is_symlink() || is_run(&entry);
+        if !is_hidden && (is_searched || is_plan(&entry)) {
             plans.extend(plans_in(&entry)?);
         }
     }

@@ -39,17 +39,18 @@ impl<'a> Steps<'a> {
         let plan = FaultPlan::Given(schedule.clone());
         let is_prepared_at_start = plan.needs_supervisor() || plan.needs_disks();
         self.state.leader = cluster.leader().await.map(|leader| leader.node);
-        let resolve = |fault: &Fault| fault.resolve(&self.state, &mut schedule.rng(0));
         let done = match &step.kind {
             StepKind::Fault(fault) | StepKind::Heal { fault, .. }
                 if !fault.is_reconfiguration() && !is_prepared_at_start =>
             {
-                let action = resolve(fault)?.action;
+                let action = fault.resolve(&self.state, &mut schedule.rng(0))?.action;
                 self.perform(&action, fault.is_injection(), cluster).await?
             }
             StepKind::Admin { action, nodes } => {
-                // An action applies to running nodes, as a kill does.
-                let kill = resolve(&Fault::Shutdown(Shutdown::Kill, nodes.clone()))?;
+                // The nodes are chosen as for a kill. One that is down can still be upgraded.
+                let all_up = nodes::Cluster { down: BTreeSet::new(), ..self.state.clone() };
+                let kill = Fault::Shutdown(Shutdown::Kill, nodes.clone());
+                let kill = kill.resolve(&all_up, &mut schedule.rng(0))?;
                 let Action::Shutdown(_, nodes) = kill.action else { unreachable!("it is a kill") };
                 administer(action, &nodes, cluster).await?
             }

@@ -30,6 +30,7 @@ use rashomon_harness::internal::client::status::NotServing;
 use rashomon_harness::internal::client::{DatabaseApi, Endpoint, Endpoints};
 use rashomon_harness::internal::directory::store_name::NAME_SETTING;
 use rashomon_harness::internal::notes::note::Note;
+use rashomon_harness::internal::planning::upgrade::DOWNGRADE;
 use rashomon_harness::internal::results::remarks::Remarks;
 use rashomon_harness::internal::run_files::inputs::saving::files_below;
 use rashomon_harness::internal::run_files::inputs::{self, Inputs};
@@ -211,8 +212,22 @@ impl StoreFileDefinition {
         [&self.file].into_iter().chain(&self.new_version)
     }
 
+    /// Many stores reject a write of `null`. A random rollback would mostly find its node not upgraded.
+    fn unsuited_to_hunts(&self) -> &'static [&'static str] {
+        match (
+            self.file.deletes_by_writing_null(),
+            self.file.version_actions().contains(&DOWNGRADE),
+        ) {
+            (true, true) => &["delete", DOWNGRADE],
+            (true, false) => &["delete"],
+            (false, true) => &[DOWNGRADE],
+            (false, false) => &[],
+        }
+    }
+
     fn needs_user_ids(&self) -> bool {
-        let mut with_image = self.file.topology.descriptions().filter(|node| node.image.is_some());
+        let nodes = self.versions().flat_map(|file| file.topology.descriptions());
+        let mut with_image = nodes.filter(|node| node.image.is_some());
         with_image.any(|node| node.start.is_none() || node.container.user.is_some())
     }
 
@@ -325,8 +340,7 @@ impl System for StoreFileDefinition {
             admin_actions: (self.file.admin.keys().cloned())
                 .chain(self.file.version_actions().iter().map(ToString::to_string))
                 .collect(),
-            // Many stores reject a write of `null`.
-            unsuited_to_hunts: if self.file.deletes_by_writing_null() { &["delete"] } else { &[] },
+            unsuited_to_hunts: self.unsuited_to_hunts(),
             rejects_repeated_orders: true,
             election_time: Duration::from_millis(
                 self.file.election_time_ms.unwrap_or(3_000).into(),
@@ -369,6 +383,13 @@ impl System for StoreFileDefinition {
 
     #[cfg(target_os = "linux")]
     fn prepare(&self) -> Result<(), SystemError> {
+        if let Some(program) =
+            self.new_version.as_ref().and_then(|new| new.missing_program(&self.directory))
+        {
+            return Err(SystemError::Missing(format!(
+                "the new version's program {program} does not exist; build it, or correct `[upgrade]`"
+            )));
+        }
         for node in self.versions().flat_map(|file| file.topology.descriptions()) {
             let Some(image) = &node.image else { continue };
             let Err(error) = containers::image::unpack_cached(image, &self.directory) else {
@@ -435,14 +456,16 @@ impl System for StoreFileDefinition {
             inputs.commands.push(command);
         }
         let path = |it: &PathBuf| self.directory.join(redact(&it.to_string_lossy()));
-        inputs.listed_files.extend(self.file.files.iter().map(path));
-        let of_containers = self.file.container_inputs(&self.directory);
-        inputs.programs.extend(of_containers.named);
-        inputs.supporting_files.extend(of_containers.definitions);
-        let templates = self.file.commands.iter().map(path).chain(of_containers.templates);
-        inputs.supporting_files.extend(templates.flat_map(|template| files_below(&template)));
-        inputs.mounted_directories.extend(of_containers.mounted_directories);
-        inputs.mounted_files.extend(of_containers.mounted_files);
+        for file in self.versions() {
+            inputs.listed_files.extend(file.files.iter().map(path));
+            let of_containers = file.container_inputs(&self.directory);
+            inputs.programs.extend(of_containers.named);
+            inputs.supporting_files.extend(of_containers.definitions);
+            let templates = file.commands.iter().map(path).chain(of_containers.templates);
+            inputs.supporting_files.extend(templates.flat_map(|template| files_below(&template)));
+            inputs.mounted_directories.extend(of_containers.mounted_directories);
+            inputs.mounted_files.extend(of_containers.mounted_files);
+        }
         #[cfg(target_os = "linux")]
         for name in BTreeSet::from_iter(
             self.versions()

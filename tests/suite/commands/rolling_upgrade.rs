@@ -84,6 +84,16 @@ fn a_node_that_is_down_at_its_turn_is_upgraded_too() {
 }
 
 #[test]
+fn a_missing_new_program_is_a_setup_error() {
+    let Some(dir) = project() else { return };
+    let store = STORE.replace("PYTHON", "{python}").replace("settings.release", "settings.python");
+    let python = format!("settings = {{ python = '{}',", dir.python());
+    dir.write("store.toml", store.replace("settings = {", &python));
+    let output = assert_exit_code(&dir, "store.toml:next=v2/python", "upgrade", 4);
+    assert!(output.contains("program v2/python does not exist"), "{output}");
+}
+
+#[test]
 #[ignore = "slow tier"]
 fn each_incompatible_version_fails_only_in_an_upgrade() {
     let Some(dir) = project() else { return };
@@ -96,12 +106,17 @@ fn each_incompatible_version_fails_only_in_an_upgrade() {
 #[test]
 fn a_new_version_that_cannot_replace_the_old_one_is_refused() {
     let dir = TestDir::new();
+    for release in ["1", "2"] {
+        dir.write(release, "");
+    }
     let file = "start = 'node {release}'\nport = '{listen}'\nsettings = { release = 1, listen = 80 }\n\
                 read.request = 'GET /{key}'\nwrite.request = 'PUT /{key}'\n";
     for (table, words) in [
         ("", "names no new version"),
         ("upgrade.settings = {}", "changes no setting"),
         ("upgrade.settings.other = 2", "give its old value"),
+        ("upgrade.settings.release = 1", "it would test nothing"),
+        ("upgrade.settings.release = 2\nmounts = ['{release}:/app']", "must not change a mount"),
         ("upgrade.settings.listen = 81", "must not change the nodes or their port"),
         ("upgrade.settings.release = 2\nadmin.upgrade = [{ run = 'true' }]", "rename the one"),
     ] {

@@ -3,6 +3,7 @@
 //! The store file or configuration is the saved copy, if there is one. Scripts are the project's current
 //! ones, so that a fix can be tested, unless the project or one of its scripts is gone.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
@@ -129,6 +130,12 @@ fn check_replacements(programs: &[Program], options: &RestoreOptions) -> io::Res
             let needed = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
             return Err(io::Error::other(format!(
                 "the run needs no binary `{name}`; it needs {needed}"
+            )));
+        }
+        let named = programs.iter().filter(|it| !it.is_copied && it.name() == *name);
+        if named.map(|it| &it.sha256).collect::<BTreeSet<_>>().len() > 1 {
+            return Err(io::Error::other(format!(
+                "the run has several binaries called `{name}`; change the setting that names one instead"
             )));
         }
         sha256(path).map_err(|error| path_error("read", path, &error))?;

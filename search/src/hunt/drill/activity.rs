@@ -2,11 +2,12 @@
 
 use std::fmt;
 
+use rashomon_harness::internal::planning::upgrade::UPGRADE;
 use rashomon_nemesis::internal::language::fault::Fault;
 use rashomon_nemesis::internal::language::schedule::step::Step;
 use serde::{Deserialize, Serialize};
 
-use crate::hunt::search_space::store_config::{StoreConfig, TRANSFER_LEADER, VERSION_ACTIONS};
+use crate::hunt::search_space::store_config::{StoreConfig, TRANSFER_LEADER};
 use crate::hunt::timeline::step::StepExt;
 use crate::hunt::walk::takes_out_of_service;
 
@@ -51,9 +52,8 @@ impl Activity {
         let possible = fixed.into_iter().filter(|(_, is_possible)| *is_possible);
         let mut activities = Vec::from_iter(possible.map(|(activity, _)| activity));
         for step in &target.steps {
-            let action = step
-                .admin_action()
-                .filter(|name| *name != TRANSFER_LEADER && !VERSION_ACTIONS.contains(name));
+            let action =
+                step.admin_action().filter(|name| ![TRANSFER_LEADER, UPGRADE].contains(name));
             let Some(action) = action else { continue };
             // A slow action concerns replication, so it matters most to a node that is away.
             activities.push(match has_peers && target.can_miss(step) && target.is_slow(step) {

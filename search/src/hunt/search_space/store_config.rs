@@ -7,7 +7,7 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use rashomon_harness::internal::judge::fault_kinds::{KILL, POWER_LOSS};
 use rashomon_harness::internal::planning::capabilities::Capabilities;
-use rashomon_harness::internal::planning::upgrade::{DOWNGRADE, UPGRADE};
+use rashomon_harness::internal::planning::upgrade::UPGRADE;
 use rashomon_harness::internal::system::variation::Variation;
 use rashomon_harness::internal::workload::LOCKS;
 use rashomon_harness::internal::workload::name::WorkloadName;
@@ -29,8 +29,6 @@ use super::omission::{Omission, SCHEDULE_IT};
 use crate::hunt::coverage::point_coverage::any_disk_call;
 use crate::hunt::timeline::step::{StepExt, millis};
 
-/// The admin actions that make a node run another version from its next start.
-pub(in crate::hunt) const VERSION_ACTIONS: [&str; 2] = [UPGRADE, DOWNGRADE];
 /// The admin action that transfers leadership to the node it runs on. A store may call it unsuited
 /// to running in the background, but a walk can use it.
 pub(in crate::hunt) const TRANSFER_LEADER: &str = "transfer-leader";
@@ -163,11 +161,10 @@ impl StoreConfig {
         });
         let is_disruptive = |it: &String| {
             system.properties().disruptive_actions.contains(&it.as_str())
-                || [TRANSFER_LEADER, UPGRADE, DOWNGRADE].contains(&it.as_str())
+                || [TRANSFER_LEADER, UPGRADE].contains(&it.as_str())
         };
         // Disruptive actions concern replication, except that any node can be upgraded.
-        actions
-            .retain(|it| nodes > 1 || VERSION_ACTIONS.contains(&it.as_str()) || !is_disruptive(it));
+        actions.retain(|it| nodes > 1 || it == UPGRADE || !is_disruptive(it));
         let admin =
             actions.iter().map(|it| StepKind::Admin { action: it.clone(), nodes: anyone() });
         let custom = system
@@ -318,8 +315,7 @@ impl StoreConfig {
 
     /// Returns whether `step` is an admin action that may take several seconds.
     pub(in crate::hunt) fn is_slow(&self, step: &Step) -> bool {
-        self.is_disruptive(step)
-            && !matches!(step.admin_action(), Some(TRANSFER_LEADER | UPGRADE | DOWNGRADE))
+        self.is_disruptive(step) && !matches!(step.admin_action(), Some(TRANSFER_LEADER | UPGRADE))
     }
 
     /// Returns whether one node can be out of service throughout the admin action `step`. Without a

@@ -97,8 +97,11 @@ impl Tally {
             let percent = (100.0 * self.highest_new_rate()).ceil();
             let confidence = 100.0 * (1.0 - DOUBT);
             remarks.push(format!(
-                "the new version may still fail up to {percent} % of its runs ({confidence:.0} % confidence)"
+                "the new version may still fail up to {percent} % of this plan's runs ({confidence:.0} % confidence)"
             ));
+            remarks.push(
+                "other seeds were not tried; run a campaign of the new version for those".into(),
+            );
         }
         remarks
     }

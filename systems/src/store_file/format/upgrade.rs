@@ -9,6 +9,7 @@ use serde::Deserialize;
 
 use super::file::File;
 use super::settings;
+use crate::store_file::nodes::topology::NodeDescription;
 
 /// The new version of the store, for `--nemesis upgrade`.
 #[derive(Clone, Debug, Deserialize)]
@@ -77,6 +78,48 @@ impl File {
         if addresses(&new) != addresses(self) {
             return Err(error("must not change the nodes or their port"));
         }
+        let pairs = || self.topology.descriptions().zip(new.topology.descriptions());
+        if pairs().any(|(old, new)| {
+            old.mounts != new.mounts || old.container.mounts != new.container.mounts
+        }) {
+            return Err(error(
+                "must not change a mount, which keeps its contents; mount both versions, and choose one in the command",
+            ));
+        }
+        if pairs().all(|(old, new)| starts_alike(old, new)) {
+            return Err(error(
+                "changes no node's command, image or variables, so it would test nothing",
+            ));
+        }
         Ok(Some(new))
     }
+
+    /// Returns a program that a node's `start` names by a path, if that does not exist in `directory`. As a
+    /// new version, it would fail only in the middle of a run, like a bug of the store.
+    #[cfg(target_os = "linux")]
+    pub(crate) fn missing_program(&self, directory: &Path) -> Option<String> {
+        // An image has its own files, and `init` may create the program.
+        let nodes =
+            self.topology.descriptions().filter(|it| it.image.is_none() && it.init.is_none());
+        let is_plain = |letter: char| letter.is_alphanumeric() || "/._-+".contains(letter);
+        nodes
+            .filter_map(|node| {
+                Some(node.start.as_ref()?.text().split_whitespace().next()?.to_owned())
+            })
+            .find(|word| {
+                word.contains('/') && word.chars().all(is_plain) && !directory.join(word).exists()
+            })
+    }
+}
+
+fn starts_alike(old: &NodeDescription, new: &NodeDescription) -> bool {
+    let (old_service, new_service) = (&old.container, &new.container);
+    old.start == new.start
+        && old.image == new.image
+        && old.command == new.command
+        && old.variables == new.variables
+        && old_service.entrypoint == new_service.entrypoint
+        && old_service.command == new_service.command
+        && old_service.environment == new_service.environment
+        && old_service.working_directory == new_service.working_directory
 }

@@ -487,11 +487,18 @@ impl Database for StoreFileCluster {
         &self,
         endpoint: Endpoint,
         endpoints: &Endpoints,
-        _: &NodeStart,
+        (_, old_confinement): &NodeStart,
     ) -> io::Result<Option<NodeStart>> {
         let Some(upgraded) = self.upgraded() else { return Ok(None) };
         let launch = upgraded.launch(endpoint.node, endpoints, &self.run)?;
         let confinement = upgraded.confinement(endpoint, &launch);
+        let mut both = confinement.iter().zip(old_confinement);
+        if both.any(|(new, old)| !new.keeps_files_of(old)) {
+            return Err(io::Error::other(
+                "it would not find the old version's data; give both the same volumes, and `{data}` to \
+                 both or to neither",
+            ));
+        }
         Ok(Some((launch, confinement)))
     }
 

@@ -141,6 +141,16 @@ impl Confinement {
         self.visible.push(resolve_path(path));
     }
 
+    /// Returns whether a node that was confined like `earlier` finds its files in the same places.
+    pub fn keeps_files_of(&self, earlier: &Confinement) -> bool {
+        let places = |confinement: &Confinement| -> BTreeSet<(PathBuf, PathBuf)> {
+            let mounts = confinement.container.mounts.iter().filter(|mount| !mount.is_read_only);
+            mounts.map(|mount| (mount.target.clone(), mount.storage.clone())).collect()
+        };
+        places(self) == places(earlier)
+            && self.container.are_files_on_disk == earlier.container.are_files_on_disk
+    }
+
     /// Gives the node an empty private directory at `path`, which need not exist on the machine.
     pub fn private_directory(&mut self, path: &Path) {
         let private = self.private.entry(resolve_path(path)).or_default();

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io;
 use std::os::unix::fs::{MetadataExt, symlink};
 use std::path::{Path, PathBuf};
@@ -52,7 +53,10 @@ fn owner_of(path: &Path) -> (u32, u32) {
 impl Confinement {
     /// Mounts a writable overlay of `image` at `root`.
     pub(super) fn mount_root_overlay(&self, image: &Path, root: &Path) -> io::Result<()> {
-        let prepared = self.scratch.join("prepared");
+        // The layer has copies of the image's files, so the new version of an upgrade needs its own.
+        let mut hasher = DefaultHasher::new();
+        image.hash(&mut hasher);
+        let prepared = self.scratch.join(format!("prepared-{:016x}", hasher.finish()));
         if !prepared.exists() {
             self.prepare_layer(image, &prepared, root)?;
         }
