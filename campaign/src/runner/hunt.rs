@@ -23,7 +23,10 @@ impl Executor for CampaignExecutor<'_> {
         early_end: EarlyEnd<'_>,
         review: &mut dyn FnMut(&RunDir, &Results, &mut Record) -> bool,
     ) -> Option<Record> {
-        CampaignExecutor::run_live(self, cell, system, plan, Purpose::Trial(early_end), review)
+        let mut review = |run: &RunDir, judged: &Judged, record: &mut Record| {
+            review(run, &judged.results, record)
+        };
+        CampaignExecutor::run_live(self, cell, system, plan, Purpose::Trial(early_end), &mut review)
     }
 
     fn simulate(&self, cell: &Cell, plan: &Plan, review: &mut dyn FnMut(&Judged)) -> Record {

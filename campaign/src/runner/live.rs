@@ -7,7 +7,6 @@ use rashomon_checker::VerdictKind;
 use rashomon_harness::internal::run::live::with_causes;
 use rashomon_harness::judge::Judged;
 use rashomon_harness::plan::Plan;
-use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_harness::run::{Finished, Runner, RunnerError};
 use rashomon_harness::system::System;
@@ -57,8 +56,8 @@ impl CampaignExecutor<'_> {
         purpose: Purpose<'_>,
     ) -> Option<Line> {
         let mut evidence = None;
-        let mut review = |run: &RunDir, results: &Results, record: &mut Record| {
-            let evidence = evidence.insert(Evidence::of_run(results, run));
+        let mut review = |run: &RunDir, judged: &Judged, record: &mut Record| {
+            let evidence = evidence.insert(Evidence::of_judged(judged, run));
             evidence.add_logs(run, record, &self.ordinary);
             let profile = system.profile(plan.nodes).ok();
             evidence.measures_mut().supported = profile.map(|profile| profile.faults);
@@ -77,7 +76,7 @@ impl CampaignExecutor<'_> {
         system: &dyn System,
         plan: &Plan,
         purpose: Purpose<'_>,
-        review: &mut dyn FnMut(&RunDir, &Results, &mut Record) -> bool,
+        review: &mut dyn FnMut(&RunDir, &Judged, &mut Record) -> bool,
     ) -> Option<Record> {
         let mut tries = 1;
         loop {
@@ -107,7 +106,7 @@ impl CampaignExecutor<'_> {
                     let results = &judged.results;
                     self.environment.observer.live_run_checked(cell, results);
                     let mut record = Record { tries, ..record_with_verdict(cell, results) };
-                    let keeps = directory.iter().any(|run| review(run, results, &mut record));
+                    let keeps = directory.iter().any(|run| review(run, &judged, &mut record));
                     if record.ending == Ending::Valid && !keeps {
                         let _ = remove();
                     } else {

@@ -138,6 +138,7 @@ impl ClientTask {
         problems
     }
 
+    #[inline]
     fn record_completion(&mut self, operation: &Operation, answer: &mut Answer) {
         // The checker reads the value in a mismatch.
         if let Outcome::Fail(why) | Outcome::Info(why) = &mut answer.outcome

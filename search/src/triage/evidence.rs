@@ -112,6 +112,23 @@ impl Evidence {
         evidence
     }
 
+    /// Like [`of_run`](Self::of_run), but does not read the history of a valid run again.
+    pub fn of_judged(Judged { results, history }: &Judged, run: &RunDir) -> Self {
+        if results.verdict != VerdictKind::Valid || results.plan.is_long() {
+            return Self::of_run(results, run);
+        }
+        let mut evidence = Self::with_measures(results, Measures::of(results, Some(history)));
+        evidence.add_executions(run);
+        evidence
+    }
+
+    /// Returns the evidence of a run whose history adds only these `measures`.
+    fn with_measures(results: &Results, measures: Measures) -> Self {
+        let mut evidence = Evidence { measures: Some(measures), ..Self::of(results, None) };
+        evidence.add_times(results);
+        evidence
+    }
+
     /// Returns whether the run has any violation, even a waived one.
     pub(crate) fn has_violations(&self) -> bool {
         !self.violations.is_empty()
@@ -133,10 +150,7 @@ impl Evidence {
         let is_needed = results.verdict == VerdictKind::Violation && !results.plan.is_long();
         let recording = is_needed.then(|| read_file(&run.history()).ok()).flatten();
         let Some(mut events) = recording.map(|it| it.events) else {
-            let measures = Some(Measures::of_run(results, run));
-            let mut evidence = Evidence { measures, ..Self::of(results, None) };
-            evidence.add_times(results);
-            return evidence;
+            return Self::with_measures(results, Measures::of_run(results, run));
         };
         let mut evidence = Self::of(results, History::from_events(&events).ok().as_ref());
         evidence.add_times(results);

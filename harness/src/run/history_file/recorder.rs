@@ -159,6 +159,7 @@ impl Recorder {
     /// A client records the invocation before sending and the completion after receiving the
     /// response, so the operation takes effect between the two. A failed write, for example on a
     /// full disk, wakes [`Recorder::lost`] and is returned by [`Recorder::finish`].
+    #[inline]
     pub(crate) fn record(&self, entry: Entry) -> u64 {
         let mut state = self.state.lock();
         let time =
@@ -288,6 +289,7 @@ fn replace_parts(path: &Path, old: &[PathBuf], new: &[PathBuf], staging: &Path) 
 impl RecorderState {
     /// Writes `event` and returns whether that succeeded. Writes nothing after a failure, because
     /// the file may end in a partial line.
+    #[inline]
     fn append_event(&mut self, event: &Event) -> bool {
         if self.failure.is_some() {
             return false;
