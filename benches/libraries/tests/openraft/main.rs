@@ -1,4 +1,5 @@
-//! Registers on openraft 0.10.0-alpha.18. The log and the latest snapshot survive crashes.
+//! Registers on openraft 0.10.0-alpha.18. The latest snapshot survives crashes, and the log as far
+//! as it is synced.
 
 #[path = "../../../../examples/raft/tests/map/mod.rs"]
 mod map;
@@ -22,6 +23,7 @@ use openraft::{
     SnapshotPolicy,
 };
 use rashomon::prelude::*;
+use tokio::task::JoinHandle;
 
 rashomon::virtual_std!();
 
@@ -73,8 +75,9 @@ impl Embedded for Store {
         };
         let saved: Arc<Mutex<Option<Image>>> = setup.disk("snapshot");
         let image = lock(&saved).clone().unwrap_or_default();
-        let machine = Machine { live: Arc::new(Mutex::new(image)), saved };
-        let log = Log { data: setup.disk("log") };
+        let machine =
+            Machine { live: Arc::new(Mutex::new(image)), saved, applied: setup.applied_log() };
+        let log = Log { data: setup.buffered_disk("log"), flush: None };
         let wire = Wire { network: setup.network(), to: id };
         let raft = Raft::new(id, Arc::new(config), wire, log, machine.clone()).await?;
         if id == 1 && !raft.is_initialized().await? {
@@ -155,6 +158,7 @@ type Rpc<T> = Result<T, RPCError<Types>>;
 impl Wire {
     async fn ask<T, E, F>(
         &self,
+        kind: &'static str,
         handle: impl FnOnce(Arc<Store>) -> F + Send + 'static,
     ) -> Result<T, Unreachable<Types>>
     where
@@ -162,7 +166,7 @@ impl Wire {
         E: std::error::Error + Send + 'static,
         F: Future<Output = Result<T, E>> + Send + 'static,
     {
-        match self.network.call(Node(self.to as u16), handle).await {
+        match self.network.kind(kind).call(Node(self.to as u16), handle).await {
             Ok(answer) => answer.map_err(|error| Unreachable::new(&error)),
             Err(error) => Err(Unreachable::new(&error)),
         }
@@ -175,11 +179,13 @@ impl RaftNetworkV2<Types> for Wire {
         rpc: AppendEntriesRequest<Types>,
         _: RPCOption,
     ) -> Rpc<AppendEntriesResponse<Types>> {
-        Ok(self.ask(move |peer| async move { peer.raft.append_entries(rpc).await }).await?)
+        Ok(self
+            .ask("append", move |peer| async move { peer.raft.append_entries(rpc).await })
+            .await?)
     }
 
     async fn vote(&mut self, rpc: VoteRequest<Types>, _: RPCOption) -> Rpc<VoteResponse<Types>> {
-        Ok(self.ask(move |peer| async move { peer.raft.vote(rpc).await }).await?)
+        Ok(self.ask("vote", move |peer| async move { peer.raft.vote(rpc).await }).await?)
     }
 
     async fn full_snapshot(
@@ -190,7 +196,9 @@ impl RaftNetworkV2<Types> for Wire {
         _: RPCOption,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
         Ok(self
-            .ask(move |peer| async move { peer.raft.install_full_snapshot(vote, snapshot).await })
+            .ask("snapshot", move |peer| async move {
+                peer.raft.install_full_snapshot(vote, snapshot).await
+            })
             .await?)
     }
 
@@ -199,11 +207,13 @@ impl RaftNetworkV2<Types> for Wire {
         rpc: TransferLeaderRequest<Types>,
         _: RPCOption,
     ) -> Rpc<()> {
-        Ok(self.ask(move |peer| async move { peer.raft.handle_transfer_leader(rpc).await }).await?)
+        Ok(self
+            .ask("transfer", move |peer| async move { peer.raft.handle_transfer_leader(rpc).await })
+            .await?)
     }
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct LogData {
     vote: Option<Vote>,
     committed: Option<LogId>,
@@ -217,15 +227,27 @@ impl LogData {
     }
 }
 
-#[derive(Clone)]
 struct Log {
-    data: Arc<Mutex<LogData>>,
+    data: BufferedDisk<LogData>,
+    /// The task that completes the latest append. Openraft requires writes to complete in order.
+    flush: Option<JoinHandle<()>>,
 }
 
 impl Log {
-    fn change(&self, change: impl FnOnce(&mut LogData)) -> Stored<()> {
-        change(&mut lock(&self.data));
-        Ok(())
+    /// Makes a change at once. The result waits until it is durable and earlier appends are complete.
+    fn change<F>(&mut self, change: F) -> impl Future<Output = Stored<()>> + Send + use<F>
+    where
+        F: FnOnce(&mut LogData) + Clone + Send + 'static,
+    {
+        self.data.write(change);
+        let (sync, earlier) = (self.data.sync(), self.flush.take());
+        async move {
+            sync.await;
+            if let Some(earlier) = earlier {
+                earlier.await?;
+            }
+            Ok(())
+        }
     }
 }
 
@@ -234,11 +256,11 @@ impl RaftLogReader<Types> for Log {
         &mut self,
         range: R,
     ) -> Stored<Vec<Entry>> {
-        Ok(lock(&self.data).entries.range(range).map(|(_, entry)| entry.clone()).collect())
+        Ok(self.data.read(|data| data.entries.range(range).map(|(_, it)| it.clone()).collect()))
     }
 
     async fn read_vote(&mut self) -> Stored<Option<Vote>> {
-        Ok(lock(&self.data).vote)
+        Ok(self.data.read(|data| data.vote))
     }
 }
 
@@ -246,25 +268,29 @@ impl RaftLogStorage<Types> for Log {
     type LogReader = Log;
 
     async fn get_log_state(&mut self) -> Stored<LogState<Types>> {
-        let data = lock(&self.data);
-        Ok(LogState { last_purged_log_id: data.purged, last_log_id: data.end() })
+        Ok(self
+            .data
+            .read(|data| LogState { last_purged_log_id: data.purged, last_log_id: data.end() }))
     }
 
     async fn get_log_reader(&mut self) -> Log {
-        self.clone()
+        Log { data: self.data.clone(), flush: None }
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> Stored<()> {
-        self.change(|data| data.vote = Some(*vote))
+        let vote = Some(*vote);
+        self.change(move |data| data.vote = vote).await
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> Stored<()> {
-        lock(&self.data).committed = committed.filter(|_| has_option("save-commit"));
+        if has_option("save-commit") {
+            self.change(move |data| data.committed = committed).await?;
+        }
         Ok(())
     }
 
     async fn read_committed(&mut self) -> Stored<Option<LogId>> {
-        Ok(lock(&self.data).committed)
+        Ok(self.data.read(|data| data.committed))
     }
 
     async fn append<I: IntoIterator<Item = Entry> + Send>(
@@ -272,23 +298,24 @@ impl RaftLogStorage<Types> for Log {
         entries: I,
         done: IOFlushed<Types>,
     ) -> Stored<()> {
-        self.change(|data| {
-            data.entries.extend(entries.into_iter().map(|it| (it.log_id.index, it)))
-        })?;
-        done.io_completed(Ok(()));
+        let indexed: Vec<_> = entries.into_iter().map(|it| (it.log_id.index, it)).collect();
+        let durable = self.change(move |data| data.entries.extend(indexed));
+        // Raft goes on meanwhile, and counts the entries as stored only after the callback.
+        self.flush = Some(tokio::spawn(async move { done.io_completed(durable.await) }));
         Ok(())
     }
 
     async fn truncate_after(&mut self, last: Option<LogId>) -> Stored<()> {
-        self.change(|data| data.entries.retain(|index, _| Some(*index) <= last.map(|it| it.index)))
+        let last = last.map(|it| it.index);
+        self.change(move |data| data.entries.retain(|index, _| Some(*index) <= last)).await
     }
 
     async fn purge(&mut self, last: LogId) -> Stored<()> {
-        let purge = |data: &mut LogData| {
+        let purge = move |data: &mut LogData| {
             data.entries.retain(|index, _| *index > last.index);
             data.purged = Some(last);
         };
-        self.change(purge)
+        self.change(purge).await
     }
 }
 
@@ -309,12 +336,14 @@ impl Image {
 struct Machine {
     live: Arc<Mutex<Image>>,
     saved: Arc<Mutex<Option<Image>>>,
+    applied: AppliedLog,
 }
 
 impl Machine {
     fn apply_one(&self, entry: Entry) -> Attempt {
         let mut image = lock(&self.live);
         image.meta.last_log_id = Some(entry.log_id);
+        let text = entry.to_string();
         let mut outcome = Attempt::Unsure("not an operation".into());
         match entry.payload {
             EntryPayload::Blank => {}
@@ -323,6 +352,7 @@ impl Machine {
                 image.meta.last_membership = Members::new(Some(entry.log_id), it)
             }
         }
+        self.applied.record(entry.log_id.index, (text, &image.map));
         outcome
     }
 }
