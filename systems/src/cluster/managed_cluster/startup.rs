@@ -11,7 +11,8 @@ use rashomon_nemesis::internal::language::fault::crash_point::Hit;
 
 use super::addresses::AddressWatch;
 use super::database::ProcessState;
-use super::{ManagedCluster, POLL_INTERVAL, attach_exchange, prepare_node_launch};
+use super::node_start::{attach_exchange, prepare_node_launch};
+use super::{ManagedCluster, POLL_INTERVAL};
 use crate::cluster::monitor::restarts::RestartLoop;
 use crate::cluster::monitor::startup::startup_failure_lines;
 
