@@ -27,6 +27,7 @@ use super::state::Hunt;
 use super::timeline::Timeline;
 use super::timeline::step::StepExt;
 use super::trial::{Setup, Trial};
+use super::walk::aimed::AimedFaults;
 use super::walk::{self, Walk};
 
 pub(super) const NO_FAULTS: &str = "no faults";
@@ -46,6 +47,8 @@ const RATE_WINDOW: usize = 200;
 /// few bugs depend on anything but the moment of a crash.
 const DRILL_SHARE: f64 = 0.6;
 const SINGLE_NODE_DRILL_SHARE: f64 = 0.75;
+/// Share of the walks of a real cluster that have [aimed faults](walk::aimed) instead.
+const AIMED_SHARE: f64 = 0.2;
 /// Number of its variable settings that a run of a real store changes on average, at least.
 const CHANGED_SETTINGS_MIN: f64 = 1.5;
 /// The limit on the share that this amounts to, so that the defaults are tested too.
@@ -168,6 +171,13 @@ impl Generator<'_> {
         }
         let command_time = self.hunt.tally().command_time(workload.name);
         let length = self.choose_length(&target).max(length_for_commands(command_time));
+        // A command takes too long to show within a cut whether the other nodes serve.
+        let can_aim = self.space.has_drills && workload.commands().is_none() && !is_fault_free;
+        if can_aim && AimedFaults::suit(&target) && self.rng.random_bool(AIMED_SHARE) {
+            let steps = AimedFaults::of_hunt(&target, length, &mut self.rng).steps();
+            let timeline = Timeline::new(self.seed, steps).with_length(length);
+            return Trial { setup, pattern: RANDOM_WALK.into(), timeline, drill: None };
+        }
         let (mut kinds, due) = self.choose_kinds(&target, length);
         kinds.retain(|it| !is_fault_free || it.admin_action().is_some() && !is_first);
         let has_faults = kinds.iter().any(|it| it.admin_action().is_none());

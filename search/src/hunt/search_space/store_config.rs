@@ -67,6 +67,8 @@ pub(in crate::hunt) struct StoreConfig {
     pub(in crate::hunt) has_client_processes: bool,
     pub(in crate::hunt) pads_values: bool,
     claims_durability: bool,
+    /// Whether the store claims that any majority serves.
+    pub(in crate::hunt) survives_minority: bool,
     /// Whether the cluster has its default size, or the size that the user has asked for.
     pub(in crate::hunt) has_usual_size: bool,
 }
@@ -196,6 +198,7 @@ impl StoreConfig {
             has_client_processes: system.properties().has_client_processes,
             pads_values: system.properties().pads_values,
             claims_durability: system.properties().claims_durability,
+            survives_minority: nodes <= system.properties().survives_minority_of,
             has_usual_size: true,
         })
     }
@@ -228,6 +231,7 @@ impl StoreConfig {
             has_client_processes: false,
             pads_values: false,
             claims_durability: true,
+            survives_minority: false,
             has_usual_size: true,
         }
     }

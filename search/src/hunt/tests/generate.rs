@@ -175,6 +175,21 @@ fn each_basic_fault_follows_each_other_and_hits_every_role() {
 }
 
 #[test]
+fn some_walks_of_a_cluster_cut_a_node_off_during_each_change() {
+    let (_, log) = hunt(&store(true), 300, |_| false);
+    let walks = trials(&log).filter(|trial| trial.drill.is_none());
+    let verbs: Vec<Vec<&str>> =
+        walks.map(|trial| trial.timeline.schedule.steps.iter().map(Step::verb).collect()).collect();
+    let is_repeated = |wanted: &[&str]| {
+        let count = |all: &Vec<&str>| all.windows(wanted.len()).filter(|it| *it == wanted).count();
+        verbs.iter().any(|all| count(all) >= 5)
+    };
+    assert!(is_repeated(&["add", "wait", "lose", "wait", "cut"]));
+    assert!(is_repeated(&["admin", "wait", "cut"]));
+    assert!(is_repeated(&["cut", "wait", "heal", "cut"]));
+}
+
+#[test]
 fn no_run_has_faults_that_could_destroy_the_data_of_a_quorum() {
     let (_, log) = hunt(&store(true), 300, |_| false);
     let mut damaging = 0;

@@ -4,6 +4,9 @@
 //! starts a change, and cuts a node off at the next rare log line. The cut may begin with partial loss, so
 //! that only some peers learn of the step, and may move to other nodes without a healed interval. The last
 //! cut of a cycle lasts until the others have served.
+//!
+//! Only a Rust library shows its log lines and kinds of message as they happen. A store in other processes
+//! gets its cuts after short random times.
 
 use std::time::Duration;
 
@@ -18,9 +21,11 @@ use rashomon_nemesis::internal::language::schedule::step::{Step, StepKind};
 use rashomon_nemesis::internal::language::wait::Event;
 use rashomon_nemesis::{LinkFault, MessageKind, Percent};
 
+use super::STEPS_MAX;
 use super::simulated::SimulatedRun;
 use crate::hunt::generate::round;
-use crate::hunt::timeline::step::{self, millis};
+use crate::hunt::search_space::store_config::{StoreConfig, TRANSFER_LEADER};
+use crate::hunt::timeline::step::{self, StepExt, millis};
 
 /// A lower estimate of the mean time of a cycle.
 const CYCLE_TIME: u64 = 120;
@@ -40,8 +45,10 @@ const HOLD_ELECTIONS: u64 = 12;
 const HOLD_MIN: u64 = 12_000;
 /// The time to allow for an election is an upper limit. Other faults last up to one part in this many.
 const HASTE: u64 = 5;
-/// The longest time from the start of a change to its cut.
+/// The longest time from the start of a library's change to its cut.
 const CHANGE_TIME: u64 = 40;
+/// The weight of membership changes among the changes to aim at. Any other has the weight 1.
+const MEMBERS_WEIGHT: u32 = 4;
 
 /// What the cycles of a run start.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -54,13 +61,38 @@ pub(super) enum Change {
     Action(Step),
 }
 
-pub(super) struct AimedFaults<'a> {
+impl Change {
+    /// Chooses one of `changes`, if there are any.
+    pub(super) fn choose(changes: &[Change], rng: &mut ChaCha8Rng) -> Option<Change> {
+        let weight = |change: &Change| if *change == Change::Members { MEMBERS_WEIGHT } else { 1 };
+        changes.choose_weighted(rng, weight).ok().cloned()
+    }
+
+    /// Returns the changes that a hunt of `target` can repeat quickly.
+    fn all_of(target: &StoreConfig) -> Vec<Change> {
+        let is_quick = |step: &&Step| match step.admin_action() {
+            Some(action) => action == TRANSFER_LEADER || !target.is_disruptive(step),
+            None => false,
+        };
+        let actions = target.steps.iter().filter(is_quick);
+        let mut changes: Vec<Change> = actions.cloned().map(Change::Action).collect();
+        let has = |verb: &str| target.step(verb).is_some();
+        changes.extend(["add", "remove", "retire"].into_iter().all(has).then_some(Change::Members));
+        changes.extend(has("transfer").then_some(Change::Leader));
+        changes
+    }
+}
+
+pub(in crate::hunt) struct AimedFaults<'a> {
     change: Option<Change>,
+    /// Whether steps can name log lines and kinds of message.
+    is_library: bool,
+    has_partial_loss: bool,
     has_leader: bool,
     election_time: u64,
     time_limit: u64,
-    /// The longest wait for a write during a cut.
-    hold: u64,
+    /// Whether any majority must serve.
+    survives_minority: bool,
     /// The number of members, if every change succeeds.
     members: u16,
     steps: Vec<Step>,
@@ -68,34 +100,56 @@ pub(super) struct AimedFaults<'a> {
 }
 
 impl<'a> AimedFaults<'a> {
-    /// Prepares the faults of `run`. Without a `change`, they are aimed at elections and at nodes that
-    /// catch up.
-    pub(super) fn new(
+    /// Prepares the faults of a library's `run`. Without a `change`, they are aimed at elections and at
+    /// nodes that catch up.
+    pub(super) fn of_library(
         run: &SimulatedRun<'_>,
         change: Option<Change>,
         survives_minority: bool,
         rng: &'a mut ChaCha8Rng,
     ) -> Self {
-        let election_time = millis(run.election_time).max(1);
-        // A store that needs the node would otherwise spend its run in the first cut.
-        let must_serve = survives_minority && run.nodes > 2;
-        let hold =
-            if must_serve { HOLD_MIN.max(HOLD_ELECTIONS * election_time) } else { election_time };
         AimedFaults {
             change,
+            is_library: true,
+            has_partial_loss: true,
             has_leader: run.profile.has_leader,
-            election_time,
+            election_time: millis(run.election_time).max(1),
             time_limit: millis(run.time_limit).max(1),
-            hold,
+            survives_minority: survives_minority && run.nodes > 2,
             members: run.nodes,
             steps: Vec::new(),
             rng,
         }
     }
 
+    /// Returns whether a hunt can cut one node of `target` off, and leave the others a majority.
+    pub(in crate::hunt) fn suit(target: &StoreConfig) -> bool {
+        target.has_only_replicas() && target.exposed_count() > 2 && target.step("cut").is_some()
+    }
+
+    /// Prepares the faults of a hunt's run of `length`. They must [suit](Self::suit) `target`.
+    pub(in crate::hunt) fn of_hunt(
+        target: &StoreConfig,
+        length: u64,
+        rng: &'a mut ChaCha8Rng,
+    ) -> Self {
+        AimedFaults {
+            change: Change::choose(&Change::all_of(target), rng),
+            is_library: false,
+            has_partial_loss: target.step("lose").is_some(),
+            has_leader: target.profile.has_leader,
+            election_time: target.election_time,
+            time_limit: length,
+            survives_minority: target.survives_minority,
+            members: target.exposed_count(),
+            steps: Vec::new(),
+            rng,
+        }
+    }
+
     /// Returns enough cycles for the whole run.
-    pub(super) fn steps(mut self) -> Vec<Step> {
-        let acts_on_kinds = self.rng.random_bool(KINDS_CHANCE);
+    pub(in crate::hunt) fn steps(mut self) -> Vec<Step> {
+        let acts_on_kinds = self.is_library && self.rng.random_bool(KINDS_CHANCE);
         for cycle in 0..self.time_limit.div_ceil(CYCLE_TIME) {
             // Even the shortest run must have time left for a fault.
             let patience = (2 * self.election_time).min(self.time_limit * 4 / 5);
@@ -110,23 +164,28 @@ impl<'a> AimedFaults<'a> {
             if self.change == Some(Change::Members) {
                 self.wait_for(Event::Membership, 2 * self.election_time);
             }
+            // A hunt stores every run's steps, and real time gets through far fewer.
+            if !self.is_library && self.steps.len() >= STEPS_MAX {
+                break;
+            }
         }
         self.steps
     }
 
     fn change_and_cut(&mut self) {
         self.start_change();
-        let mut target = self.wait_for_log_line(CHANGE_TIME);
+        let change_time = if self.is_library { CHANGE_TIME } else { self.election_time / HASTE };
+        let mut target = self.wait_for_log_line(change_time);
         loop {
             self.cut(target);
             if !self.rng.random_bool(MOVE_CHANCE) {
-                return self.wait_for(Event::Writes(1), self.hold);
+                return self.wait_for_others();
             }
             match self.rng.random_range(0..3) {
                 0 if self.has_leader && target == Pick::Leader => {
                     self.wait_for(Event::Election, self.election_time);
                 }
-                0 | 1 => self.wait_for(Event::Writes(1), self.hold),
+                0 | 1 => self.wait_for_others(),
                 _ => {}
             }
             if self.rng.random_bool(0.25) {
@@ -135,6 +194,16 @@ impl<'a> AimedFaults<'a> {
             target = self.wait_for_log_line(self.election_time / HASTE);
             self.push(Fault::Heal);
         }
+    }
+
+    /// Holds a cut until the other nodes have accepted a write.
+    fn wait_for_others(&mut self) {
+        // A store that needs the node would otherwise spend its run in the first cut.
+        let hold = match self.survives_minority {
+            true => HOLD_MIN.max(HOLD_ELECTIONS * self.election_time),
+            false => self.election_time,
+        };
+        self.wait_for(Event::Writes(1), hold);
     }
 
     fn change_among_faults_on_kinds(&mut self) {
@@ -191,12 +260,13 @@ impl<'a> AimedFaults<'a> {
         let watched =
             if target == Pick::Leader && self.rng.random() { target } else { Pick::Everyone };
         let time = self.time_up_to(longest);
-        self.wait_for(Event::RareLogLine(watched.into()), time);
+        let event = self.is_library.then(|| Event::RareLogLine(watched.into()));
+        self.steps.push(step::wait(event, time));
         target
     }
 
     fn cut(&mut self, mut node: Pick) {
-        if self.rng.random_bool(LOSSY_CHANCE) {
+        if self.has_partial_loss && self.rng.random_bool(LOSSY_CHANCE) {
             let half = Percent::new(50).expect("50 is a percentage");
             self.push(Fault::Link(LinkFault::Lose(half), Partition::both(node, Pick::Rest)));
             let time = round(log_uniform(2..=100, self.rng));

@@ -4,7 +4,6 @@
 //! [aimed](super::aimed) at one kind of change.
 
 use rand::RngExt;
-use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 use rashomon_nemesis::LinkFault;
 use rashomon_nemesis::MessageKind;
@@ -21,8 +20,6 @@ use crate::hunt::timeline::step::{self, StepExt, millis};
 /// The probability that a seed has aimed faults, if the store has admin actions and if it has none.
 const AIMED_CHANCE: f64 = 0.5;
 const AIMED_CHANCE_WITHOUT_ACTIONS: f64 = 0.25;
-/// The weight of membership changes among the changes to aim at. Any other has the weight 1.
-const MEMBERS_WEIGHT: u32 = 4;
 /// The probability that a healing step of a walk first waits for the majority to serve.
 const HOLD_CHANCE: f64 = 0.5;
 /// The probability that the walks of a seed have membership changes, and that they have each other admin
@@ -59,9 +56,8 @@ impl Library {
         if !rng.random_bool(chance) {
             return self.mixed_walks(run, rng);
         }
-        let weight = |change: &Change| if *change == Change::Members { MEMBERS_WEIGHT } else { 1 };
-        let change = changes.choose_weighted(rng, weight).ok().cloned();
-        AimedFaults::new(run, change, self.survives_minority, rng).steps()
+        let change = Change::choose(&changes, rng);
+        AimedFaults::of_library(run, change, self.survives_minority, rng).steps()
     }
 
     fn own_actions(&self) -> impl Iterator<Item = Step> {

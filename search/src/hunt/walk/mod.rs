@@ -8,7 +8,7 @@
 //! Tuning for hunts must therefore leave the walks in `simulated` as they are, including every
 //! random number that they consume. The tests in `tests/suite/compat/digests.rs` check that.
 
-mod aimed;
+pub(super) mod aimed;
 pub mod library;
 pub mod simulated;
 mod style;
