@@ -240,11 +240,7 @@ impl Identity {
         match &self.needs {
             _ if matches!(self.basis, Basis::Signature(_)) => {}
             _ if self.is_during_stop => title += " during a stop",
-            Some(needs) if needs.is_empty() => title += " without faults",
-            Some(needs) => {
-                let nouns = Vec::from_iter(needs.iter().map(|kind| fault_noun(kind)));
-                title += &format!(" after {}", nouns.join(" and "));
-            }
+            Some(needs) => title += &format!(" {}", describe_needs(needs)),
             None => {}
         }
         title.extend(point.map(|point| format!(" when a node {point}")));
@@ -345,6 +341,15 @@ impl Identity {
     }
 }
 
+/// Returns the end of a title for a violation that `needs` these kinds of fault, such as `after kill`.
+pub fn describe_needs(needs: &Kinds) -> String {
+    if needs.is_empty() {
+        return "without faults".to_owned();
+    }
+    let nouns: Vec<&str> = needs.iter().map(|kind| fault_noun(kind)).collect();
+    format!("after {}", nouns.join(" and "))
+}
+
 /// Returns a noun for a kind of fault, which is named after the verb of its step.
 fn fault_noun(kind: &str) -> &str {
     match kind {
@@ -357,6 +362,8 @@ fn fault_noun(kind: &str) -> &str {
         "clock-offset" => "clock offsets",
         "add" => "adding a node",
         "remove" => "removing a node",
+        "admin upgrade" => "an upgrade",
+        "admin downgrade" => "a rollback",
         _ => kind,
     }
 }

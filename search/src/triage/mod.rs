@@ -26,7 +26,7 @@ pub mod coverage;
 mod entry;
 pub mod evidence;
 pub mod groups;
-pub(crate) mod identity;
+pub mod identity;
 pub mod known;
 pub mod measures;
 pub mod node_logs;

@@ -71,7 +71,10 @@ impl Progress {
         let load = match workload.commands() {
             Some(Commands::Listed(commands)) if commands.is_empty() => "no commands".to_owned(),
             Some(_) => format!("{}, {concurrency} at a time,", workload.without_outages()),
-            None => format!("{concurrency} clients, {workload}, {rate} operations/s"),
+            None => format!(
+                "{}, {workload}, {rate} operations/s",
+                many(usize::from(*concurrency), "client")
+            ),
         };
         status!(
             "{} on {nodes}{bug}; {load} for {} s; faults: {}; seed {}",

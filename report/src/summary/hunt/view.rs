@@ -7,6 +7,7 @@ use rashomon_harness::internal::text::figures::many;
 use rashomon_search::campaign::plan::Shard;
 use rashomon_search::hunt::state::Reproduction;
 use rashomon_search::hunt::summary::{Summary, SuspectedBug, WeaknessSeen};
+use rashomon_search::triage::identity::describe_needs;
 
 use super::coverage::{brief_rows, coverage_rows};
 use super::{discoveries, elapsed, headline, reproduction_rate};
@@ -63,8 +64,10 @@ pub fn reproduction_text(
     find_run: FindRun<'_>,
 ) -> String {
     let minimised = &found.minimised;
+    let mut title = signature.to_string();
+    title.extend(minimised.needs.iter().map(|needs| format!(" {}", describe_needs(needs))));
     facts_in_full(&[
-        Fact::text("VIOLATION", signature.to_string()),
+        Fact::text("VIOLATION", title),
         Fact::schedule(&minimised.timeline.lines(), true),
         Fact::command(&found.command),
         Fact::text("rate", reproduction_rate(minimised.reproduced, minimised.runs)),

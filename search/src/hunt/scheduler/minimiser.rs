@@ -4,6 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 use std::time::Duration;
 
+use rashomon_checker::internal::verdict::finding::FindingKind;
 use rashomon_harness::internal::judge::signature::Signature;
 use rashomon_harness::internal::workload::name::WorkloadName;
 use rashomon_harness::plan::Plan;
@@ -51,6 +52,9 @@ pub(super) struct Minimiser<'a, 'r> {
     runner: &'a TrialRunner<'r>,
     /// The logged run that showed the finding.
     example: &'a Entry,
+    /// The first symptom of `example`, if that run went on after it. It may then have had worse ones, which
+    /// a rerun cannot show, because that stops at its first.
+    first_symptom: Option<Signature>,
     /// The store with the user's settings.
     own_store: &'a str,
     /// The simplest setup that has reproduced the finding.
@@ -85,6 +89,7 @@ impl<'a, 'r> Minimiser<'a, 'r> {
         Minimiser {
             runner,
             example,
+            first_symptom: None,
             own_store,
             setup: example.note.trial.setup.clone(),
             deadlines: [now + allowance.mul_f64(SEARCH_TIME_FRACTION), now + allowance],
@@ -255,8 +260,9 @@ impl<'a, 'r> Minimiser<'a, 'r> {
             runner.delete_directory(&mut entry.record);
         } else {
             entry = runner.add_rerun(entry, |hunt: &Hunt, entry: &Entry| {
-                is_reproduced =
-                    hunt.reproduces(entry, example) || is_seen.get() && entry.record.kind.is_some();
+                let has_symptom = |kind| is_seen.get() || Some(kind) == self.first_symptom.as_ref();
+                is_reproduced = hunt.reproduces(entry, example)
+                    || entry.record.kind.as_ref().is_some_and(has_symptom);
                 let is_valid = entry.record.ending == Ending::Valid;
                 is_valid || is_reproduced && needs_directory || hunt.is_witness(entry)
             });
@@ -402,6 +408,11 @@ pub fn shrink(
     let example = runner.state().entry(record, (trial, outcome), Vec::new(), &choices);
     runner.add(example.clone());
     let mut minimiser = Minimiser::new(&runner, &example, &own.store, budget);
+    // The signature of a crash does not tell it from other crashes.
+    let is_anomaly = results.findings.iter().all(|finding| finding.kind == FindingKind::Guarantee);
+    if is_anomaly && results.stopped_by.is_none() {
+        minimiser.first_symptom.clone_from(&example.record.kind);
+    }
     let mut reproduction = minimiser.minimise();
     reproduction.others = minimiser.others;
     reproduction
