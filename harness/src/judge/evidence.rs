@@ -1,5 +1,5 @@
 //! Checks that a run tested enough for a VALID verdict: reads and writes succeeded during the
-//! workload, and a requested fault took effect.
+//! workload, a requested fault took effect, and an upgrade reached its last node.
 //!
 //! If the workload ends while a fault is active, operations still pending do not count, because
 //! they may have succeeded only after the fault was healed.
@@ -16,12 +16,15 @@ use rashomon_checker::internal::history::event::{Event, Process};
 use rashomon_checker::internal::history::operation::Outcome;
 use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 use rashomon_checker::internal::verdict::outcomes::{OutcomeCounter, Outcomes};
-use rashomon_nemesis::{Action, FaultPlan};
+use rashomon_nemesis::internal::language::fault::Fault;
+use rashomon_nemesis::internal::language::nodes::{NodeSet, Pick};
+use rashomon_nemesis::{Action, FaultPlan, Schedule, Shutdown};
 
 use crate::events::fault_log;
 use crate::events::fault_log::FaultSpan;
 use crate::operation::functions::{is_read, observes_state};
 use crate::plan::Plan;
+use crate::planning::upgrade::chooses_version;
 
 /// Collects, event by event, the evidence that a run's reads, writes and faults were really
 /// exercised.
@@ -96,12 +99,18 @@ impl Evidence {
 
     /// Returns a finding for each of reads, writes and faults that the run failed to exercise.
     pub(crate) fn findings(&self, plan: &Plan) -> Vec<Finding> {
-        missing_evidence(
-            plan,
-            &self.succeeded,
-            self.outcomes(),
-            &fault_log::faults(&self.non_client_events),
-        )
+        let faults = self.faults();
+        let mut findings = missing_evidence(plan, &self.succeeded, self.outcomes(), &faults);
+        let schedule = plan.faults.explicit_schedule().filter(|_| !self.has_work_ended);
+        if schedule.is_some_and(|schedule| has_unfinished_upgrade(schedule, &faults)) {
+            let message = format!(
+                "the upgrade did not reach its last node, because earlier steps were slow; use \
+                 --time-limit {}s",
+                (3.0 * plan.time_limit_s).ceil()
+            );
+            findings.push(Finding::new(FindingKind::NoEffectiveFault, message));
+        }
+        findings
     }
 }
 
@@ -179,6 +188,30 @@ fn missing_evidence(
         findings.push(Finding::new(FindingKind::NoEffectiveFault, message));
     }
     findings
+}
+
+/// Returns whether `schedule` ends its upgrade with a stop at a fixed time, and no shutdown among `faults`
+/// has restarted that node since its version was chosen. Late steps keep their order, so the last one tells.
+fn has_unfinished_upgrade(schedule: &Schedule, faults: &[FaultSpan]) -> bool {
+    let steps = schedule.steps();
+    let Some(last) = steps.iter().rposition(|step| chooses_version(step) && !step.is_in_sequence())
+    else {
+        return false;
+    };
+    let Some(NodeSet(picks)) = steps[last].nodes() else { return false };
+    let &[Pick::Node(node)] = &picks[..] else { return false };
+    let stop = Fault::Shutdown(Shutdown::Stop, NodeSet::nodes([node]));
+    if steps[last..].iter().all(|step| step.fault() != Some(&stop)) {
+        return false;
+    }
+    let Some(choice) = faults.iter().find(|fault| fault.step_in(schedule) == Some(last)) else {
+        return true;
+    };
+    let restarts_node = |fault: &FaultSpan| {
+        matches!(fault.action(), Some(Action::Shutdown(_, nodes)) if nodes.contains(&node))
+            && fault.to_ns.is_none_or(|restart| restart >= choice.from_ns)
+    };
+    !faults.iter().any(restarts_node)
 }
 
 /// Returns the time from which an answer tests `fault`. A node may still answer while it shuts down.

@@ -24,6 +24,11 @@ const TIME_MAX: Duration = Duration::from_secs(3_600);
 /// The longest time for which a node is down.
 const DOWNTIME_MAX: Duration = Duration::from_millis(200);
 
+/// Returns whether `step` chooses the version of a node's next start.
+pub(crate) fn chooses_version(step: &Step) -> bool {
+    matches!(&step.kind, StepKind::Admin { action, .. } if [UPGRADE, DOWNGRADE].contains(&&**action))
+}
+
 /// Returns `faults` together with a rolling upgrade of the `nodes` of `system` within `time`.
 pub(super) fn with_upgrade(
     faults: &FaultPlan,
@@ -61,8 +66,9 @@ enum Turn {
     Pause,
 }
 
-/// Upgrades some nodes, pauses in that mixed state, rolls them back if `can_roll_back`, and then upgrades
-/// the rest. The first and the last pause let each version serve alone.
+/// Upgrades some nodes, pauses in that mixed state, and then upgrades the rest. If `can_roll_back`, it rolls
+/// those nodes back instead, and upgrades all in the opposite order, because a version may be compatible in
+/// only one direction. The first and the last pause let each version serve alone.
 fn turns(nodes: &[Node], can_roll_back: bool, seed: u64) -> Vec<Turn> {
     let rng = &mut stream(seed, Stream::RandomFaults);
     let mut nodes = nodes.to_vec();
@@ -76,9 +82,10 @@ fn turns(nodes: &[Node], can_roll_back: bool, seed: u64) -> Vec<Turn> {
     turns.push(Turn::Pause);
     if can_roll_back {
         turns.extend(switch(DOWNGRADE, first));
-        turns.extend(switch(UPGRADE, first));
+        turns.extend(switch(UPGRADE, &nodes).into_iter().rev());
+    } else {
+        turns.extend(switch(UPGRADE, rest));
     }
-    turns.extend(switch(UPGRADE, rest));
     turns.push(Turn::Pause);
     turns
 }
@@ -104,6 +111,25 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
+
+    #[test]
+    fn with_a_rollback_each_node_meets_a_newer_and_an_older_one() {
+        for (size, seed) in (2..=7).flat_map(|size| (0..20).map(move |seed| (size, seed))) {
+            let nodes: Vec<Node> = Node::first(size).collect();
+            let (mut upgraded, mut mixed) = (BTreeSet::new(), BTreeSet::new());
+            for turn in turns(&nodes, true, seed) {
+                match turn {
+                    Turn::Switch(UPGRADE, node) => upgraded.insert(node),
+                    Turn::Switch(_, node) => upgraded.remove(&node),
+                    Turn::Pause => continue,
+                };
+                if (1..nodes.len()).contains(&upgraded.len()) {
+                    mixed.extend(nodes.iter().map(|node| (*node, upgraded.contains(node))));
+                }
+            }
+            assert_eq!(mixed.len(), 2 * nodes.len(), "{size} nodes, seed {seed}");
+        }
+    }
 
     #[test]
     fn every_node_ends_upgraded_after_a_pause_in_a_mixed_state() {

@@ -84,6 +84,39 @@ fn a_node_that_is_down_at_its_turn_is_upgraded_too() {
 }
 
 #[test]
+fn an_upgrade_that_does_not_reach_every_node_is_unknown() {
+    let Some(dir) = project() else { return };
+    let slow_stop = "import signal, time\n\
+                     signal.signal(signal.SIGTERM, lambda *_: (time.sleep(4), os._exit(0)))\n";
+    dir.write("node.py", format!("{slow_stop}{NODE}"));
+    let line = "test store.toml --nemesis upgrade --nodes 2 --rate 50 --time-limit 4s";
+    let run = dir.rashomon(&line.split(' ').collect::<Vec<_>>());
+    assert_eq!(run.code(), Some(3), "{}", run.full_output());
+    assert!(run.stdout.contains("did not reach its last node"), "{}", run.full_output());
+}
+
+#[test]
+#[ignore = "slow tier"]
+fn default_options_find_each_incompatible_version_and_minimising_keeps_only_its_upgrade() {
+    let Some(dir) = project() else { return };
+    for version in ["disk", "message", "default"] {
+        let run =
+            dir.rashomon(&["test", &format!("store.toml:next={version}"), "--nemesis=upgrade"]);
+        assert_eq!(run.code(), Some(1), "{}", run.full_output());
+        assert!(!run.stdout.contains("only in memory"), "{}", run.full_output());
+        let shrunk = dir.rashomon(&["shrink", &dir.latest_run().to_string_lossy()]);
+        assert!(shrunk.stdout.contains(" after an upgrade and "), "{}", shrunk.full_output());
+        let schedule = shrunk.stdout.lines().take_while(|line| !line.starts_with("again"));
+        assert_eq!(
+            schedule.filter(|line| line.contains(" admin ")).count(),
+            1,
+            "{}",
+            shrunk.stdout
+        );
+    }
+}
+
+#[test]
 fn a_missing_new_program_is_a_setup_error() {
     let Some(dir) = project() else { return };
     let store = STORE.replace("PYTHON", "{python}").replace("settings.release", "settings.python");

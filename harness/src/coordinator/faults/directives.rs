@@ -27,7 +27,7 @@ use crate::events::crash_points::{ADMIN, CRASH_POINT, DISK_ERROR};
 use crate::events::fault_log;
 use crate::notes::observation::Observation;
 use crate::operation::entry::nanoseconds;
-use crate::planning::upgrade::{DOWNGRADE, UPGRADE};
+use crate::planning::upgrade::chooses_version;
 
 /// A request for a crash point, admin action or custom fault, from the run to the live driver.
 #[derive(Debug)]
@@ -121,8 +121,7 @@ impl FaultScheduler {
             return true;
         }
         // A node that is down can still be given the version of its next start.
-        let needs_process = matches!(&step.kind, StepKind::Admin { action, .. }
-            if ![UPGRADE, DOWNGRADE].contains(&action.as_str()));
+        let needs_process = matches!(step.kind, StepKind::Admin { .. }) && !chooses_version(step);
         let candidates = if needs_process { self.cluster.up() } else { self.cluster.nodes.clone() };
         let nodes = self.resolve_nodes(number, targets, candidates);
         self.on_step_acting(step);

@@ -30,6 +30,7 @@ use crate::operation::Answer;
 use crate::operation::entry::nanoseconds;
 use crate::operation::error_code::ErrorCode;
 use crate::plan::Plan;
+use crate::planning::upgrade::chooses_version;
 use crate::results::recovery::MAJORITY_STALLED;
 use crate::run_files::redaction::redact;
 use crate::system::System;
@@ -137,7 +138,11 @@ impl Run {
             election_time: nanoseconds(system.properties().election_time),
             longest_failover: nanoseconds(longest_failover(system)),
             recovery_timeout,
-            has_random_faults: matches!(plan.faults, FaultPlan::Drawn { .. }),
+            has_random_faults: match &plan.faults {
+                FaultPlan::Drawn { .. } => true,
+                // A rolling upgrade turns the random faults beside it into a schedule.
+                FaultPlan::Given(schedule) => schedule.steps().iter().any(chooses_version),
+            },
             is_limited_to_schedule: system.properties().hosting == Hosting::External
                 && matches!(plan.faults, FaultPlan::Given(_)),
             last_success: 0,

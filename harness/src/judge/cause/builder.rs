@@ -311,8 +311,10 @@ impl<'a> CauseBuilder<'a> {
             return;
         };
         self.facts.restarted = !restarts.is_empty();
-        self.facts.holder_restarted = (restarts.iter().flat_map(|restart| &restart.nodes))
-            .any(|node| self.may_hold_value(node, within.from));
+        // A new version may also fail to read what the old one has stored.
+        self.facts.holder_restarted = !self.nodes.has_upgrade_before(within.to)
+            && (restarts.iter().flat_map(|restart| &restart.nodes))
+                .any(|node| self.may_hold_value(node, within.from));
         self.facts.elected = self.nodes.has_election_in(within);
         let is_stale = matches!(self.symptom, Symptom::Stale | Symptom::SessionAnomaly);
         if is_stale && self.facts.deposed {

@@ -10,6 +10,7 @@ use super::formatting::format_time;
 use super::nodes::{AffectedComponent, EffectKind, FaultEffect, effect_on_node};
 use crate::events::fault_log::{BIT_ROT, FaultSpan, Injected, LeaderChange};
 use crate::notes::observation::Observation;
+use crate::planning::upgrade::chooses_version;
 use crate::results::statistics::Coverage;
 
 /// A time interval, in nanoseconds since the start of the run.
@@ -106,6 +107,12 @@ impl<'a> ClusterTimeline<'a> {
     /// Returns whether any fault or leader was recorded.
     pub(super) fn has_events(&self) -> bool {
         !self.faults.is_empty() || !self.leaders.is_empty()
+    }
+
+    /// Returns whether a node was given another version up to time `at`.
+    pub(super) fn has_upgrade_before(&self, at: u64) -> bool {
+        let earlier = self.recorded.iter().filter(|fault| fault.from_ns <= at);
+        earlier.filter_map(|fault| fault.asked.parse().ok()).any(|step| chooses_version(&step))
     }
 
     /// Returns the most recent leader change up to time `at`.
