@@ -5,13 +5,17 @@
 //! that only some peers learn of the step, and may move to other nodes without a healed interval. The last
 //! cut of a cycle lasts until the others have served.
 //!
+//! Other bugs need two changes to overlap, such as a transfer to a node that does not know of its promotion.
+//! Some runs therefore keep one kind of message from the node that a change concerns, and aim another change
+//! at it.
+//!
 //! Only a Rust library shows its log lines and kinds of message as they happen. A store in other processes
 //! gets its cuts after short random times.
 
 use std::time::Duration;
 
 use rand::RngExt;
-use rand::seq::IndexedRandom;
+use rand::seq::{IndexedRandom, IteratorRandom};
 use rand_chacha::ChaCha8Rng;
 use rashomon_harness::internal::system::variation::log_uniform;
 use rashomon_nemesis::internal::language::fault::{Fault, Partition};
@@ -31,6 +35,8 @@ use crate::hunt::timeline::step::{self, StepExt, millis};
 const CYCLE_TIME: u64 = 120;
 /// The probability that a run disturbs its changes by faults on one kind of message, instead of by cuts.
 const KINDS_CHANCE: f64 = 0.3;
+/// The probability that its changes overlap instead, if the store has several.
+const OVERLAP_CHANCE: f64 = 0.25;
 /// The probability that a cut begins with partial loss.
 const LOSSY_CHANCE: f64 = 0.5;
 /// The probability that a cut moves to another node.
@@ -63,7 +69,7 @@ pub(super) enum Change {
 
 impl Change {
     /// Chooses one of `changes`, if there are any.
-    pub(super) fn choose(changes: &[Change], rng: &mut ChaCha8Rng) -> Option<Change> {
+    fn choose(changes: &[Change], rng: &mut ChaCha8Rng) -> Option<Change> {
         let weight = |change: &Change| if *change == Change::Members { MEMBERS_WEIGHT } else { 1 };
         changes.choose_weighted(rng, weight).ok().cloned()
     }
@@ -84,7 +90,10 @@ impl Change {
 }
 
 pub(in crate::hunt) struct AimedFaults<'a> {
+    /// The change that the run repeats.
     change: Option<Change>,
+    /// All changes of the store.
+    changes: Vec<Change>,
     /// Whether steps can name log lines and kinds of message.
     is_library: bool,
     has_partial_loss: bool,
@@ -100,16 +109,17 @@ pub(in crate::hunt) struct AimedFaults<'a> {
 }
 
 impl<'a> AimedFaults<'a> {
-    /// Prepares the faults of a library's `run`. Without a `change`, they are aimed at elections and at
+    /// Prepares the faults of a library's `run`. Without `changes`, they are aimed at elections and at
     /// nodes that catch up.
     pub(super) fn of_library(
         run: &SimulatedRun<'_>,
-        change: Option<Change>,
+        changes: Vec<Change>,
         survives_minority: bool,
         rng: &'a mut ChaCha8Rng,
     ) -> Self {
         AimedFaults {
-            change,
+            change: Change::choose(&changes, rng),
+            changes,
             is_library: true,
             has_partial_loss: true,
             has_leader: run.profile.has_leader,
@@ -133,8 +143,10 @@ impl<'a> AimedFaults<'a> {
         length: u64,
         rng: &'a mut ChaCha8Rng,
     ) -> Self {
+        let changes = Change::all_of(target);
         AimedFaults {
-            change: Change::choose(&Change::all_of(target), rng),
+            change: Change::choose(&changes, rng),
+            changes,
             is_library: false,
             has_partial_loss: target.step("lose").is_some(),
             has_leader: target.profile.has_leader,
@@ -149,19 +161,23 @@ impl<'a> AimedFaults<'a> {
 
     /// Returns enough cycles for the whole run.
     pub(in crate::hunt) fn steps(mut self) -> Vec<Step> {
-        let acts_on_kinds = self.is_library && self.rng.random_bool(KINDS_CHANCE);
+        let style: Option<f64> = self.is_library.then(|| self.rng.random());
+        let acts_on_kinds = style.is_some_and(|style| style < KINDS_CHANCE);
+        let overlaps =
+            style.is_some_and(|style| style >= 1.0 - OVERLAP_CHANCE) && self.changes.len() > 1;
         for cycle in 0..self.time_limit.div_ceil(CYCLE_TIME) {
             // Even the shortest run must have time left for a fault.
             let patience = (2 * self.election_time).min(self.time_limit * 4 / 5);
             self.wait_for(Event::Writes(2), patience);
+            let members = self.members;
             // A store may send no message of its own, and then only a cut takes effect.
-            if acts_on_kinds && cycle % 4 != 0 {
-                self.change_among_faults_on_kinds();
-            } else {
-                self.change_and_cut();
+            match cycle % 4 {
+                1.. if acts_on_kinds => self.change_among_faults_on_kinds(),
+                1.. if overlaps => self.overlap_changes(),
+                _ => self.change_and_cut(),
             }
             self.push(Fault::Heal);
-            if self.change == Some(Change::Members) {
+            if self.change == Some(Change::Members) || self.members != members {
                 self.wait_for(Event::Membership, 2 * self.election_time);
             }
             // A hunt stores every run's steps, and real time gets through far fewer.
@@ -227,23 +243,55 @@ impl<'a> AimedFaults<'a> {
         }
     }
 
+    /// Starts any change, and another at the same node while that misses one kind of message.
+    fn overlap_changes(&mut self) {
+        self.change = Change::choose(&self.changes, self.rng);
+        self.start_change();
+        self.wait_for_log_line(CHANGE_TIME);
+        let victim = Pick::from(Role::Victim);
+        let drop = LinkFault::Drop(MessageKind::Any);
+        self.push(Fault::Link(drop, Partition::one_way(Pick::Rest, victim)));
+        let time = self.time_up_to(self.election_time / HASTE);
+        self.steps.push(step::wait(None, time));
+        let others = self.changes.iter().filter(|change| Some(*change) != self.change.as_ref());
+        match others.choose(self.rng).cloned() {
+            Some(Change::Members) if self.can_shrink() => {
+                self.members -= 1;
+                self.push(Fault::Retire(victim.into()));
+            }
+            Some(Change::Members) => self.change_members(),
+            Some(Change::Leader) => self.push(Fault::Transfer(victim.into())),
+            Some(Change::Action(action)) => self.start_action(action, victim),
+            None => {}
+        }
+        self.wait_for(Event::Election, self.election_time / HASTE);
+    }
+
+    fn start_action(&mut self, mut action: Step, node: Pick) {
+        if let StepKind::Admin { nodes, .. } = &mut action.kind {
+            *nodes = node.into();
+        }
+        self.steps.push(action);
+    }
+
+    fn can_shrink(&self) -> bool {
+        usize::from(self.members) > Cluster::MIN_MEMBERS
+    }
+
     fn start_change(&mut self) {
         match self.change.clone() {
             Some(Change::Members) => self.change_members(),
             Some(Change::Leader) => self.push(Fault::Transfer(Role::Follower.into())),
-            Some(Change::Action(mut step)) => {
-                if let StepKind::Admin { nodes, .. } = &mut step.kind {
-                    *nodes = self.any_node().into();
-                }
-                self.steps.push(step);
+            Some(Change::Action(action)) => {
+                let node = self.any_node();
+                self.start_action(action, node);
             }
             None => {}
         }
     }
 
     fn change_members(&mut self) {
-        let can_shrink = usize::from(self.members) > Cluster::MIN_MEMBERS;
-        if !can_shrink || self.members < MEMBERS_MAX && self.rng.random_bool(0.4) {
+        if !self.can_shrink() || self.members < MEMBERS_MAX && self.rng.random_bool(0.4) {
             self.members += 1;
             return self.push(Fault::Add(None));
         }

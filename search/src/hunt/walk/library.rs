@@ -56,8 +56,7 @@ impl Library {
         if !rng.random_bool(chance) {
             return self.mixed_walks(run, rng);
         }
-        let change = Change::choose(&changes, rng);
-        AimedFaults::of_library(run, change, self.survives_minority, rng).steps()
+        AimedFaults::of_library(run, changes, self.survives_minority, rng).steps()
     }
 
     fn own_actions(&self) -> impl Iterator<Item = Step> {
@@ -180,6 +179,12 @@ mod tests {
         };
         for verbs in [&["drop"][..], &["delay"], &["heal", "cut"], &["lose", "wait", "cut"]] {
             assert!(share(verbs) >= 20, "{verbs:?} is in {} % of the seeds", share(verbs));
+        }
+        for second in ["transfer", "admin"] {
+            assert!(
+                share(&["add", "wait", "drop", "wait", second, "wait", "heal"]) >= 5,
+                "{second}"
+            );
         }
         assert!(seeds.iter().any(|steps| steps.iter().any(Step::awaits_log_line)));
         for steps in seeds.into_iter().take(20) {
