@@ -4,7 +4,7 @@ use std::cell::OnceCell;
 
 use super::guarantee::Guarantee;
 use super::hierarchy::{ConsistencyModel, HierarchyChecker, regular};
-use super::objects::{DataType, ObjectsByKey};
+use super::objects::ObjectsByKey;
 use super::options::Options;
 use super::result::{GuaranteeResult, Row, Violation};
 use super::write_order::{self, Assumption, GUARANTEES as ORDERING_WRITES};
@@ -41,8 +41,8 @@ pub(crate) struct Answer {
     pub(crate) together: Option<GuaranteeResult>,
     /// The guarantees that the history cannot show to be violated, each with the reason.
     pub(crate) uncheckable: Vec<(Guarantee, String)>,
-    /// Whether any register was written. The clocks matter for no other data type.
-    pub(crate) has_register_writes: bool,
+    /// Whether any key was written whose data type depends on the clocks.
+    pub(crate) depends_on_clocks: bool,
 }
 
 impl<'a> Question<'a> {
@@ -68,10 +68,10 @@ impl<'a> Question<'a> {
         let mut answer = Answer {
             rows: self.guarantees.iter().map(row).collect(),
             together: None,
-            has_register_writes: objects
+            depends_on_clocks: objects
                 .all
                 .iter()
-                .any(|object| object.kind == DataType::Register && !object.writes.is_empty()),
+                .any(|object| object.kind.depends_on_clocks() && !object.writes.is_empty()),
             uncheckable: self.guarantees.iter().filter_map(uncheckable).collect(),
         };
         if !answer.violated().any(|guarantee| self.is_combined(guarantee)) {

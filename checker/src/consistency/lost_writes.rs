@@ -10,8 +10,9 @@
 //! acknowledged value is lost if no node returns it or a value whose writer may have seen it, and
 //! no such writer deleted the key.
 //!
-//! **Collections and counters.** A collection must contain every acknowledged element. A counter
-//! must equal the sum of the acknowledged additions and some subset of the indeterminate ones.
+//! **Collections and counters.** A collection must contain every acknowledged element, unless
+//! it [has removals](super::set_removals). A counter must equal the sum of the acknowledged additions
+//! and some subset of the indeterminate ones.
 //!
 //! A lost delete is a *resurrection*, as with Riak's doomstones, or Cassandra's tombstones when
 //! they are collected too early.
@@ -24,6 +25,7 @@ use super::guarantee::Guarantee;
 use super::objects::{DataType, Object, ObjectsByKey, Read, Write};
 use super::possible_sums::{PossibleSums, TOO_MANY_SUMS};
 use super::result::{GuaranteeResult, Violation};
+use super::set_removals;
 use super::sibling_causality::{CertainReplacements, PossibleReplacements, unique_write_of};
 use super::write_order::{self, Assumption};
 use crate::consistency::result::NOT_READ;
@@ -49,16 +51,23 @@ pub(super) fn check(
             continue;
         }
         has_reads = true;
-        if let Some(why) = object.unsupported_reason() {
-            tally.mark_unknown(|| format!("{}{why}", objects.key_prefix(object)));
-            continue;
-        }
-        let violation = if object.kind == DataType::Register {
-            write_order::check(objects, object, guarantee, assumption, &mut tally, budget)
-        } else {
-            let is_about_deletes = guarantee == Guarantee::NoResurrection;
-            LostWriteCheck { objects, object, final_reads: &final_reads, is_about_deletes }
-                .check(&mut tally, budget)
+        let violation = match &object.kind {
+            DataType::Unsupported(why) => {
+                tally.mark_unknown(|| format!("{}{why}", objects.key_prefix(object)));
+                None
+            }
+            DataType::Register => {
+                write_order::check(objects, object, guarantee, assumption, &mut tally, budget)
+            }
+            DataType::SetWithRemovals => {
+                let set = (object, &*final_reads);
+                set_removals::check(objects, set, guarantee, assumption.clocks, &mut tally)
+            }
+            _ => {
+                let is_about_deletes = guarantee == Guarantee::NoResurrection;
+                LostWriteCheck { objects, object, final_reads: &final_reads, is_about_deletes }
+                    .check(&mut tally, budget)
+            }
         };
         if let Some(violation) = violation {
             return GuaranteeResult::Violated(violation);

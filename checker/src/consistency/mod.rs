@@ -12,6 +12,7 @@
 //! |---|---|
 //! | `objects` | the writes, reads and final reads of each key |
 //! | `write_order` | the definition of the eventual and session guarantees for registers |
+//! | `set_removals` | the elements that a set with `remove` must end with, or without |
 //! | `possible_sums` | the values that a counter can have |
 //! | `sibling_causality`, `shared_clock` | the causal order of the siblings of a key |
 //! | `orders` | the search for a sequential order of register operations |
@@ -36,6 +37,7 @@ mod orders;
 mod possible_sums;
 pub(crate) mod result;
 mod sessions;
+mod set_removals;
 mod shared_clock;
 mod sibling_causality;
 pub(crate) mod staleness;

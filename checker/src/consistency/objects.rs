@@ -74,6 +74,11 @@ impl DataType {
         }
     }
 
+    /// Returns whether the clocks can decide what the final value must be.
+    pub(super) fn depends_on_clocks(&self) -> bool {
+        matches!(self, DataType::Register | DataType::SetWithRemovals)
+    }
+
     pub(super) fn is_set(&self) -> bool {
         matches!(self, DataType::Collection { is_ordered: false } | DataType::SetWithRemovals)
     }
@@ -88,6 +93,8 @@ pub(super) struct Object<'h> {
     initial: Option<ValueId>,
     /// Successful and indeterminate writes, in invocation order.
     pub(super) writes: Vec<Write>,
+    /// Successful and indeterminate removals from a set, in invocation order.
+    pub(super) removals: Vec<OpId>,
     /// Writes that definitely had no effect.
     pub(super) failed: Vec<Write>,
     /// Successful reads, in invocation order.
@@ -231,6 +238,7 @@ impl<'h> ObjectsByKey<'h> {
             },
             "append" => format!("appended {input}"),
             "add" => format!("added {input}"),
+            "remove" => format!("removed {input}"),
             "delete" => "deleted the value".to_owned(),
             f => format!("performed {f} {input}"),
         };
@@ -295,6 +303,7 @@ impl<'h> Object<'h> {
             initial: options.initial_in(history).filter(|_| kind == DataType::Register),
             kind,
             writes: Vec::new(),
+            removals: Vec::new(),
             failed: Vec::new(),
             reads: Vec::new(),
             failed_cas: Vec::new(),
@@ -303,14 +312,17 @@ impl<'h> Object<'h> {
         };
         let is_supported = !matches!(object.kind, DataType::Unsupported(_));
         for &operation in operations {
-            // The final reads of an unsupported key leave the eventual guarantees undecided.
-            let is_write = is_supported && operation.f() != "remove";
-            if is_write || is_read(operation.f()) {
+            if operation.f() == "remove" {
+                let may_have_effect = operation.outcome() != Outcome::Fail;
+                object.removals.extend(may_have_effect.then_some(operation.id()));
+            } else if is_supported || is_read(operation.f()) {
+                // The final reads of an unsupported key leave the eventual guarantees undecided.
                 object.add_operation(history, operation, options, is_final(operation));
             }
         }
         object.postpone_indeterminate_cas();
         crate::common::sort::by_key(&mut object.writes, |write| write.span.call);
+        crate::common::sort::by_key(&mut object.removals, |id| history.operation(*id).call());
         crate::common::sort::by_key(&mut object.reads, |read| read.span.call);
         for (index, write) in object.writes.iter().enumerate() {
             object.writers.entry(write.value).or_default().push(index);

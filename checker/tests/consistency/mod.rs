@@ -11,6 +11,7 @@ pub(crate) mod hierarchy;
 mod indeterminate_cas;
 mod orders;
 pub(crate) mod scribe;
+mod set_removals;
 mod staleness;
 mod stores;
 mod values;

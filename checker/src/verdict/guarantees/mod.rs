@@ -401,7 +401,7 @@ impl GuaranteeCheck<'_> {
         let question =
             Question { together: &given.others, ..Question::new(&requested, self.options) };
         let answer = question.answer(history, budget);
-        let depends_on_clocks = answer.has_register_writes;
+        let depends_on_clocks = answer.depends_on_clocks;
         rows.extend(self.rows_of(answer, history));
         if !depends_on_clocks {
             return rows;
