@@ -20,10 +20,14 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
 use rashomon_checker::internal::common::sort;
+use rashomon_checker::internal::history::read::decode::read_at_most;
 use rashomon_harness::internal::directory::run_dir::TRACES as DIRECTORY;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_stores::internal::observe::trace::{Event, ParseTraceError, read};
 use rashomon_stores::replica::NodeId;
+
+/// Maximum size of the trace of one node.
+const MAX_TRACE_BYTES: u64 = 1 << 30;
 
 /// An error for traces that are unreadable or inconsistent.
 #[derive(Debug, thiserror::Error)]
@@ -131,8 +135,10 @@ impl Traces {
             let path = if path.is_dir() { trace_directory(path)? } else { path.clone() };
             let files = if path.is_dir() { trace_files(&path)? } else { vec![path] };
             for file in files {
-                let bytes =
-                    fs::read(&file).map_err(|error| TraceError::Unreadable(file.clone(), error))?;
+                let read_whole = |file| read_at_most(file, MAX_TRACE_BYTES, "trace a shorter run");
+                let bytes = fs::File::open(&file)
+                    .and_then(read_whole)
+                    .map_err(|error| TraceError::Unreadable(file.clone(), error))?;
                 let complete_bytes =
                     traces.add(&bytes).map_err(|error| TraceError::NoTrace(file.clone(), error))?;
                 if complete_bytes < bytes.len() {

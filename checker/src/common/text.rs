@@ -73,6 +73,19 @@ pub fn quote(word: impl Display) -> String {
     quoted + "'"
 }
 
+/// Like [`quote`], for a path that a command must not take for an option.
+///
+/// ```
+/// use rashomon_checker::internal::common::text::quote_path;
+///
+/// assert_eq!(quote_path("-o/my run"), "'./-o/my run'");
+/// assert_eq!(quote_path("runs/-o"), "runs/-o");
+/// ```
+pub fn quote_path(path: impl Display) -> String {
+    let path = path.to_string();
+    quote(if path.starts_with('-') { format!("./{path}") } else { path })
+}
+
 /// Returns the first `max_chars` characters of `text`, followed by an ellipsis if it has more.
 ///
 /// ```

@@ -187,7 +187,7 @@ impl<Op, Ret> Recorder<Op, Ret> {
                 Ok(()) => write!(
                     text,
                     "\nhistory: {path}\nHTML report: rashomon report {}",
-                    crate::common::text::quote(&path)
+                    crate::common::text::quote_path(&path)
                 ),
                 Err(error) => write!(text, "\nthe history cannot be written to {path}: {error}"),
             };

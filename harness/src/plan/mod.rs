@@ -11,7 +11,7 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use rashomon_checker::consistency::Clocks;
-use rashomon_checker::internal::common::text::quote;
+use rashomon_checker::internal::common::text::{quote, quote_path};
 use rashomon_checker::internal::model::built_in::Model;
 use rashomon_checker::internal::verdict::stream::by_key::ByKey;
 use rashomon_checker::verdict::Guarantees;
@@ -222,7 +222,7 @@ impl Plan {
         let mut command = format!(
             "rashomon test --store {} --workload {} {} --nodes {} --concurrency {} --rate {} \
              --time-limit {}s --seed {}",
-            quote(as_given(&self.store)),
+            quote_path(as_given(&self.store)),
             quote(self.workload),
             self.faults.arguments(),
             self.nodes,

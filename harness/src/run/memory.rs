@@ -18,9 +18,13 @@ use crate::run::history_file::recorder::Recorder;
 /// The estimate assumes short transactions.
 const OPERATION_BYTES: u64 = 256;
 
+/// The time between two measurements. A leak can exhaust a machine within a minute.
+const INTERVAL: Duration = Duration::from_secs(1);
+
 /// Samples a run's memory use and enforces its limit.
 pub(super) struct MemoryMonitor {
-    interval: Duration,
+    /// The history records one of this many measurements.
+    measurements_per_sample: u64,
     limit_mib: u32,
     /// Memory that the final check will need per operation, in bytes.
     operation_bytes: u64,
@@ -29,8 +33,7 @@ pub(super) struct MemoryMonitor {
 impl MemoryMonitor {
     pub(super) fn of(plan: &Plan) -> Self {
         MemoryMonitor {
-            interval: (plan.time_limit() / 100)
-                .clamp(Duration::from_secs(1), Duration::from_secs(60)),
+            measurements_per_sample: (plan.time_limit().as_secs() / 100).clamp(1, 60),
             limit_mib: plan.memory_limit_mib.unwrap_or(Plan::MEMORY_LIMIT_MIB),
             operation_bytes: if plan.online_model().is_some() { 0 } else { OPERATION_BYTES },
         }
@@ -46,6 +49,7 @@ impl MemoryMonitor {
         recorder: Arc<Recorder>,
         tally: Arc<Tally>,
     ) -> bool {
+        let mut measurements: u64 = 0;
         loop {
             let processes = cluster.read().await.processes().into_iter();
             let nodes = processes.map(|(node, pid)| (names.name_of(node), pid)).collect();
@@ -57,12 +61,15 @@ impl MemoryMonitor {
             let operations =
                 [&tally.ok, &tally.fail, &tally.info].map(|it| it.load(Ordering::Relaxed));
             let exceeded = self.over_limit_reason(&bytes, operations.iter().sum());
-            recorder.record(fault_log::memory_sample(bytes));
+            if exceeded.is_some() || measurements.is_multiple_of(self.measurements_per_sample) {
+                recorder.record(fault_log::memory_sample(bytes));
+            }
             if let Some(why) = exceeded {
                 recorder.record(fault_log::over_budget(&why));
                 return true;
             }
-            tokio::time::sleep(self.interval).await;
+            measurements += 1;
+            tokio::time::sleep(INTERVAL).await;
         }
     }
 

@@ -8,6 +8,7 @@ use std::time::Duration;
 use std::{fs, io, thread};
 
 use rashomon_checker::history::Value;
+use rashomon_checker::internal::common::text::truncate_after;
 use rashomon_checker::internal::verdict::counterexample::OperationLine;
 use rashomon_checker::internal::verdict::error::EvaluationError;
 use rashomon_checker::internal::verdict::finding::{Finding, FindingKind, Findings};
@@ -335,6 +336,7 @@ impl<'a> Runner<'a> {
 /// Returns a note with the raw response of the operation that fails in the counterexample, and one for
 /// the last update beside it. A store file that misreads either causes a false violation.
 fn decisive_responses(results: &Results, transcript: &Transcript) -> Vec<Note> {
+    const MAX_LABEL_CHARS: usize = 200;
     let proof = results.proof();
     let is_stuck = |line: &OperationLine| {
         results.counterexample.as_ref().is_some_and(|finding| finding.is_stuck(line))
@@ -345,7 +347,8 @@ fn decisive_responses(results: &Results, transcript: &Transcript) -> Vec<Note> {
     };
     let others = proof.iter().filter(|line| Some(*line) != failing && is_update(line));
     let describe = |line: &&OperationLine| {
-        let text = format!("to {}: {}", line.label, transcript.response_to(line.from_ns?)?);
+        let label = truncate_after(&line.label, MAX_LABEL_CHARS);
+        let text = format!("to {label}: {}", transcript.response_to(line.from_ns?)?);
         Some(Note::new(NoteKind::Response, text))
     };
     failing.into_iter().chain(others.max_by_key(|line| line.call)).filter_map(describe).collect()

@@ -3,7 +3,7 @@
 
 use std::path::{Path, PathBuf};
 
-use rashomon_checker::internal::common::text::quote;
+use rashomon_checker::internal::common::text::quote_path;
 use rashomon_harness::internal::text::figures::{count, many};
 use rashomon_search::triage::associations::{Association, Factor};
 
@@ -118,7 +118,8 @@ impl Fact {
     pub(crate) fn command_of_run(command: &str, directory: Option<&Path>) -> Self {
         // The binary cannot repeat a run of the user's own program.
         let directory = directory.filter(|_| command.starts_with("rashomon "));
-        let alternative = directory.map(|path| format!("rashomon again {}", quote(path.display())));
+        let alternative =
+            directory.map(|path| format!("rashomon again {}", quote_path(path.display())));
         Fact::new("again", Value::Command { text: command.to_owned(), alternative })
     }
 

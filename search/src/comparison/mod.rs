@@ -42,6 +42,7 @@ pub mod visibility;
 pub mod warnings;
 
 use rashomon_checker::VerdictKind;
+use rashomon_checker::internal::common::text::one_line;
 use serde::Serialize;
 
 use summary::StoreSummary;
@@ -88,7 +89,7 @@ impl Comparison {
         let labels: Vec<String> = standings.iter().map(|store| store.label.clone()).collect();
         for store in &mut standings {
             if labels.iter().filter(|label| **label == store.label).count() > 1 {
-                store.label.clone_from(&store.name);
+                store.label = one_line(&store.name);
             }
         }
         let sentences = tradeoff::sentences(&standings, manner);

@@ -5,6 +5,7 @@ use std::mem::take;
 use std::path::PathBuf;
 
 use rashomon_checker::VerdictKind;
+use rashomon_checker::internal::common::text::one_line;
 use rashomon_checker::internal::consistency::hierarchy::atomicity::Bounds;
 use rashomon_checker::internal::verdict::guarantees::{Row, Status, untested_clauses};
 use rashomon_checker::verdict::Guarantees;
@@ -320,7 +321,7 @@ impl StoreSummary {
     pub fn named(name: &str, nodes: u16, guarantees: Guarantees, workload: WorkloadName) -> Self {
         StoreSummary {
             name: name.to_owned(),
-            label: name.to_owned(),
+            label: one_line(name),
             nodes,
             verdict: VerdictKind::Valid,
             why: String::new(),
@@ -378,7 +379,7 @@ impl StoreSummary {
         self.lacks_cas |= run.lacks_cas;
         self.pool = run.pool;
         if let Some(label) = results.plan.store_label() {
-            self.label = label;
+            self.label = one_line(label);
         }
         let untested = results.guarantees.iter().filter(|row| row.tested == Some(0));
         let untested: Vec<Row> = untested.cloned().collect();

@@ -18,7 +18,7 @@ use rashomon_campaign::internal::options::repeatable;
 use rashomon_campaign::internal::output::OutputKind;
 use rashomon_campaign::internal::runner::campaign::{Campaign, CampaignResult, CampaignSettings};
 use rashomon_campaign::internal::runner::stored::Stored;
-use rashomon_checker::internal::common::text::quote;
+use rashomon_checker::internal::common::text::quote_path;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_nemesis::internal::language::duration::parse_duration;
 use rashomon_report::internal::summary::SummaryView;
@@ -258,14 +258,17 @@ pub(super) fn execute<'a>(
             Some(signal.map_or(Exit::Infrastructure, |exit| exit.worst(Exit::Infrastructure)));
     }
     if failure.is_some() {
-        print_stderr!("to resume, repeat the command with --out {}", quote(directory.display()));
+        print_stderr!(
+            "to resume, repeat the command with --out {}",
+            quote_path(directory.display())
+        );
     }
     if on_page.verdict != summary.verdict {
         print_stderr!(
             "warning: the directory's verdict is {}, because of earlier runs that this command left \
              out; see `rashomon report {}`",
             on_page.verdict.as_str(),
-            quote(directory.display()),
+            quote_path(directory.display()),
         );
     }
     Ok(Executed { summary, stored, place: Place { directory, has_all_runs, page }, failure })

@@ -16,6 +16,7 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 use rashomon_campaign::internal::options::{RecoveryTimeout, parse_rate, parse_seed};
 use rashomon_harness::internal::planning::request::{Nemesis, Request, random_seed};
+use rashomon_harness::internal::text::text_file;
 use rashomon_harness::internal::workload::script::Script;
 use rashomon_harness::plan::Plan;
 use rashomon_nemesis::internal::language::duration::parse_duration;
@@ -250,7 +251,7 @@ fn node_names(arguments: &TestArguments) -> anyhow::Result<Vec<String>> {
     let mut names = Vec::new();
     if let Some(path) = &arguments.nodes_file {
         let problem = |why: String| anyhow!("--nodes-file {}: {why}", path.display());
-        let text = std::fs::read_to_string(path).map_err(|error| problem(error.to_string()))?;
+        let text = text_file::read(path).map_err(|error| problem(error.to_string()))?;
         names.extend(text.split_whitespace().map(str::to_owned));
         if names.is_empty() {
             return Err(problem("the file is empty; write the name of a node on each line".into()));

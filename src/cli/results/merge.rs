@@ -9,7 +9,7 @@ use clap::Args;
 use rashomon_campaign::internal::runner::page::{APPLIED_ISSUES_FILE, render_page};
 use rashomon_campaign::internal::runner::reported::{applied_issues, common_directory};
 use rashomon_campaign::internal::runner::stored::Stored;
-use rashomon_checker::internal::common::text::quote;
+use rashomon_checker::internal::common::text::quote_path;
 use rashomon_report::internal::summary::SummaryView;
 use rashomon_report::internal::summary::page::Stage;
 use rashomon_search::campaign::earlier_runs::EarlierRuns;
@@ -246,7 +246,7 @@ pub(super) fn page_of(directory: &Path) -> anyhow::Result<Option<MergedPage>> {
         print_stderr!(
             "warning: these runs ended without a violation, probably because of --known; \
              to apply that file again, run: rashomon merge {} --known FILE",
-            quote(place.display())
+            quote_path(place.display())
         );
     }
     if let Some(found) = stored.hunt_summary(&summary, &paths) {

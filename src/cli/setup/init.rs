@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::anyhow;
 use clap::Args;
+use rashomon_checker::internal::common::text::quote_path;
 use rashomon_harness::internal::text::text_file;
 use rashomon_systems::internal::store_file::containers::compose::starter::store_file_for_compose;
 
@@ -117,7 +118,7 @@ fn write_for_compose(compose: &Path, paths: &[PathBuf]) -> Result<(), Failure> {
     let summary = format!(
         "describes the services of {}; complete it, then run `rashomon test --store {}`",
         compose.display(),
-        path.display()
+        quote_path(path.display())
     );
     write_new(&[(path.to_owned(), &summary, &text)])?;
     for note in notes {

@@ -38,7 +38,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use rashomon_checker::internal::common::text::quote;
+use rashomon_checker::internal::common::text::quote_path;
 use rashomon_checker::internal::verdict::finding::{Finding, FindingKind};
 use rashomon_checker::verdict::Guarantees;
 use rashomon_harness::internal::events::final_readers::FINAL_READERS;
@@ -211,7 +211,7 @@ impl System for Maelstrom {
         if results.plan.rate == 0.0 {
             // `rashomon test` cannot express a rate of zero operations, so suggest `rashomon again`
             // for reproducing the run.
-            results.reproduce = format!("rashomon again {}", quote(results.run.display()));
+            results.reproduce = format!("rashomon again {}", quote_path(results.run.display()));
         }
     }
 

@@ -444,3 +444,13 @@ fn a_run_that_exceeds_the_memory_limit_ends_as_unknown() {
     assert_eq!(run.code(), Some(3), "{}", run.full_output());
     assert!(run.stdout.contains("more than 1 MiB (--memory-limit)"), "{}", run.full_output());
 }
+
+#[test]
+fn the_command_that_repeats_a_run_works_if_its_directory_begins_with_a_dash() {
+    let dir = TestDir::new();
+    let run = dir.rashomon(&["test", "--sim", "--time-limit", "2s", "--seed", "1", "--out=-o"]);
+    let command = run.stdout.lines().find_map(|line| line.split_once("rashomon again "));
+    let (_, directory) = command.unwrap_or_else(|| panic!("{}", run.full_output()));
+    let again = dir.rashomon(&["again", directory]);
+    assert_eq!(again.code(), Some(0), "{}", again.full_output());
+}

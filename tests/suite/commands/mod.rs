@@ -8,6 +8,8 @@ mod doctor_cleanup;
 mod limits;
 mod live_runs;
 mod outputs;
+#[cfg(target_os = "linux")]
+mod oversized;
 mod run_options;
 mod snapshot;
 #[cfg(target_os = "linux")]

@@ -94,7 +94,12 @@ pub(crate) fn read_into_memory(stream: impl Read) -> io::Result<Vec<u8>> {
     read_at_most(stream, MAX_IN_MEMORY_BYTES, "write it as JSON lines with times in nanoseconds")
 }
 
-fn read_at_most(stream: impl Read, limit: u64, remedy: &str) -> io::Result<Vec<u8>> {
+/// Reads `stream` to its end.
+///
+/// # Errors
+///
+/// When it cannot be read, or exceeds `limit` bytes. The message then ends with `remedy`.
+pub fn read_at_most(stream: impl Read, limit: u64, remedy: &str) -> io::Result<Vec<u8>> {
     let (mut stream, mut bytes) = (stream.take(limit), Vec::new());
     stream.read_to_end(&mut bytes)?;
     if stream.limit() == 0 && stream.into_inner().read(&mut [0])? > 0 {

@@ -20,7 +20,7 @@ mod steps;
 mod tests;
 mod timeline;
 
-use rashomon_checker::internal::common::text::quote;
+use rashomon_checker::internal::common::text::quote_path;
 use rashomon_harness::internal::run_files::inputs::{self, NeededBinary};
 use rashomon_harness::internal::run_files::transcript::Server;
 use rashomon_harness::internal::text::figures::many;
@@ -199,7 +199,7 @@ pub(crate) fn repeat_advice(bug: &SuspectedBug, directory: &str) -> Option<Strin
     let (runs, or_more) = ((1.0 / rate).round(), if reproduced == 0.0 { " or more" } else { "" });
     Some(format!(
         "rashomon again {} --repeat {limit}  # expect {runs} runs{or_more}, {}",
-        quote(directory),
+        quote_path(directory),
         approximate_time(runs * bug.seconds_per_run)
     ))
 }

@@ -1,7 +1,7 @@
 //! The sections of a run's summary.
 
 use rashomon_checker::VerdictKind;
-use rashomon_checker::internal::common::text::{self, one_line, quote};
+use rashomon_checker::internal::common::text::{self, one_line, quote_path};
 use rashomon_checker::internal::verdict::finding::{Finding, FindingKind, Findings};
 use rashomon_checker::internal::verdict::guarantees::{self, LINEARIZABLE, Row, Status};
 use rashomon_checker::internal::verdict::outcomes::describe_unchecked_refusals;
@@ -372,7 +372,7 @@ fn format_next_steps(results: &Results, look: &Look) -> Styled {
         let report = one_line(results.run.join("report.html").display());
         let again = match results.own_program_command() {
             Some(command) => command.to_owned(),
-            None => format!("rashomon again {}", quote(results.run.display())),
+            None => format!("rashomon again {}", quote_path(results.run.display())),
         };
         return look.labelled_command("report", &report) + look.labelled_command("again", &again);
     }

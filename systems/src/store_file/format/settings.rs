@@ -147,15 +147,49 @@ pub(crate) fn apply<'a>(
             }
         }
     }
-    let replace = |text: String, (name, value): (&String, &String)| {
-        text.replace(&format!("{{{name}}}"), value)
-    };
-    Ok((values.iter().fold(text.to_owned(), replace), overrides))
+    Ok((replace_placeholders(text, &values)?, overrides))
+}
+
+fn replace_placeholders(
+    original: &str,
+    values: &BTreeMap<String, String>,
+) -> Result<String, String> {
+    /// A value may name other settings, so the text can grow exponentially.
+    const MAX_GROWTH: usize = 16 << 20;
+    let mut text = original.to_owned();
+    for (name, value) in values {
+        let placeholder = format!("{{{name}}}");
+        let added = text.matches(&placeholder).count().saturating_mul(value.len());
+        if text.len().saturating_add(added) > original.len() + MAX_GROWTH {
+            return Err(format!(
+                "with {placeholder}, the settings add more than {} MiB to the file; check whether they \
+                 name each other by mistake",
+                MAX_GROWTH >> 20
+            ));
+        }
+        text = text.replace(&placeholder, value);
+    }
+    Ok(text)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn settings_that_name_each_other_are_expanded_up_to_a_limit() {
+        let file = |levels: u8| {
+            let setting =
+                |level: u8| format!("s{level} = '{}'\n", format!("{{s{}}}", level + 1).repeat(20));
+            let settings: String = (0..levels).map(setting).collect();
+            format!("start = '{{s0}}'\n[settings]\n{settings}s{levels} = 'x'\n")
+        };
+        let expand = |levels| {
+            apply(&file(levels), &[]).map(|(text, _)| text).map_err(|error| format!("{error:?}"))
+        };
+        assert!(expand(2).unwrap().starts_with(&format!("start = '{}'", "x".repeat(400))));
+        assert!(expand(9).unwrap_err().contains("more than 16 MiB"));
+    }
 
     #[test]
     fn settings_round_trip_with_and_without_quotes() {

@@ -12,6 +12,7 @@ use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use rashomon_checker::internal::common::text::quote_path;
 use rashomon_harness::internal::client::{Endpoint, Endpoints};
 use rashomon_harness::internal::run_files::redaction::{redact, redact_log};
 use rashomon_harness::run::run_dir::RunDir;
@@ -437,7 +438,7 @@ impl CommandFaultInjector {
             if let Err(error) = result {
                 report(&format!(
                     "{error}; to try again, run `rashomon heal {}`",
-                    self.run.path().display()
+                    quote_path(self.run.path().display())
                 ));
             }
         }
