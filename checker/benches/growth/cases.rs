@@ -157,6 +157,20 @@ impl Enumeration {
         self.add_family("model", without, &[planted]);
     }
 
+    fn add_listings(
+        &mut self,
+        family: &str,
+        models: &[Requirement],
+        workload: fn(&mut HistoryBuilder),
+    ) {
+        let planted = Planted {
+            workload: Rc::new(workload),
+            requirements: models.to_vec(),
+            placements: ELSEWHERE,
+        };
+        self.add_family(family, &[NO_VALUES], &[planted]);
+    }
+
     fn add_objects(&mut self) {
         self.add_models(&["register"], ELSEWHERE_AND_OLD, &[], |script| {
             models::register_workload(script, false);
@@ -167,14 +181,26 @@ impl Enumeration {
         let multi_register = models::multi_register_workload;
         self.add_models(&["multi-register"], ELSEWHERE_AND_OLD, &[], multi_register);
         self.add_models(&["kv"], ELSEWHERE_AND_OLD, &[ONE_OBJECT], models::kv_workload);
-        let locks = ["mutex", "owner-lock"];
+        let locks = ["mutex", "owner-lock", "reentrant-lock"];
         self.add_models(&locks, ELSEWHERE, &[ONE_OBJECT, NO_VALUES], models::lock_workload);
         self.add_models(&["set"], ELSEWHERE, &[NO_VALUES], models::set_workload);
+        let reads_sets = [Requirement::Model("set".to_owned())];
+        self.add_listings("whole-sets", &reads_sets, |script| {
+            models::listing_workload(script, true)
+        });
+        let lists_keys =
+            ["kv", "kv(list=snapshot)"].map(|name| Requirement::Model(name.to_owned()));
+        self.add_listings("listings", &lists_keys, |script| {
+            models::listing_workload(script, false)
+        });
         self.add_models(&["counter"], ELSEWHERE_AND_OLD, &[ONE_OBJECT, AMOUNTS], |script| {
             models::counter_workload(script, false);
         });
         self.add_models(&["queue"], ELSEWHERE, &[ONE_OBJECT], |script| {
             models::container_workload(script, ["enqueue", "dequeue"], RemovalOrder::Oldest);
+        });
+        self.add_models(&["unordered-queue"], ELSEWHERE, &[ONE_OBJECT, UNIQUE_VALUES], |script| {
+            models::container_workload(script, ["enqueue", "dequeue"], RemovalOrder::Any);
         });
         self.add_models(&["stack"], ELSEWHERE, &[ONE_OBJECT], |script| {
             models::container_workload(script, ["push", "pop"], RemovalOrder::Newest);

@@ -173,6 +173,35 @@ pub(crate) fn set_workload(script: &mut HistoryBuilder) {
     }
 }
 
+/// Generates insertions of new keys, deletions of old ones and listings, or the same for a set. In a
+/// violation, a listing misses a key that was just inserted.
+pub(crate) fn listing_workload(script: &mut HistoryBuilder, is_set: bool) {
+    let insert =
+        |key: u64| if is_set { Op::update("add", key) } else { Op::update("put", 1).key(key) };
+    let delete = |key: u64| {
+        if is_set { Op::update("remove", key) } else { Op::query("delete", "null").key(key) }
+    };
+    let listing =
+        |keys: &VecDeque<u64>| Op::query(if is_set { "read" } else { "list" }, list(keys));
+    let (most, mut present) = (script.keys.unwrap_or(10).min(100), VecDeque::new());
+    let first = script.fresh_value();
+    script.record_isolated(0, delete(first));
+    while let Some(is_violation) = script.next_step() {
+        let key = script.fresh_value();
+        if is_violation {
+            script.record_isolated(0, insert(key));
+            script.record_isolated(0, listing(&present));
+            present.push_back(key);
+        } else if script.random_below(3) == 0 {
+            script.record_by_any_client(listing(&present));
+        } else if present.len() < most {
+            present.extend(script.attempt_by_any_client(insert(key)).then_some(key));
+        } else if script.attempt_by_any_client(delete(present[0])) {
+            present.pop_front();
+        }
+    }
+}
+
 /// Generates reads of a counter, and additions of 1 to 5, or only of 1 with [`Repeats::Many`]. In a
 /// violation, the sum decreases or, with `too_high`, exceeds that of all attempted additions.
 pub(crate) fn counter_workload(script: &mut HistoryBuilder, too_high: bool) {
@@ -208,6 +237,7 @@ pub(crate) enum RemovalOrder {
     Oldest,
     Newest,
     Smallest,
+    Any,
 }
 
 impl RemovalOrder {
@@ -216,14 +246,16 @@ impl RemovalOrder {
         let position = match self {
             RemovalOrder::Oldest => items.len(),
             RemovalOrder::Newest => 0,
-            RemovalOrder::Smallest => items.partition_point(|other| *other < item),
+            RemovalOrder::Smallest | RemovalOrder::Any => {
+                items.partition_point(|other| *other < item)
+            }
         };
         items.insert(position, item);
     }
 }
 
 /// Generates insertions and removals. A violation inserts two items and removes both in the wrong
-/// order, so that no indeterminate removal can have taken either.
+/// order, so that no indeterminate removal can have taken either. If any order is right, it removes one twice.
 pub(crate) fn container_workload(
     script: &mut HistoryBuilder,
     [put, take]: [&str; 2],
@@ -242,6 +274,9 @@ pub(crate) fn container_workload(
                 let item = item_of(script.fresh_value());
                 script.record_isolated(0, Op::update(put, item).key(0));
                 next.insert(&mut pair, item);
+            }
+            if next == RemovalOrder::Any {
+                pair.push_back(pair[0]);
             }
             for item in pair.into_iter().rev() {
                 script.record_isolated(0, Op::query(take, item).key(0));

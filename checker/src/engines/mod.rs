@@ -6,6 +6,7 @@
 //! | `general` | a memoised search, for any model |
 //! | `zones`, `lazy` | registers with unique values, and with repeated ones |
 //! | `elements`, `etcd`, `multi_register` | the other built-in models |
+//! | `snapshots`, `shared_reads` | reads of many keys: at one moment, and at one for each key |
 //! | `specialised` | which of these serve which model |
 //! | `windows` | checks a long history piece by piece |
 //! | `scheduling` | divides the budget among the objects of a history |
@@ -25,6 +26,8 @@ mod multi_register;
 pub(crate) mod options;
 mod rationing;
 pub(crate) mod scheduling;
+pub(crate) mod shared_reads;
+mod snapshots;
 mod specialised;
 pub(crate) mod windows;
 pub mod witness;

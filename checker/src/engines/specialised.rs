@@ -1,7 +1,7 @@
 //! The algorithms that serve each built-in model.
 
-use super::{etcd, lazy, lock_narrowing, multi_register, windows};
-use crate::engines::elements::container::{self, priority_queue, queue, stack};
+use super::{etcd, lazy, lock_narrowing, multi_register, snapshots, windows};
+use crate::engines::elements::container::{self, priority_queue, queue, stack, unordered_queue};
 use crate::engines::elements::two_state::{decide_mutex, decide_set};
 use crate::engines::elements::{counter, fencing_token, grow_only_set, owner_lock};
 use crate::engines::etcd::narrowing;
@@ -16,14 +16,17 @@ use crate::model::objects::container_items::{Items, Ordered};
 use crate::model::objects::counter::Counter;
 use crate::model::objects::fencing_token::FencingToken;
 use crate::model::objects::grow_only_set::GrowOnlySet;
+use crate::model::objects::keyspace::Keyspace;
 use crate::model::objects::kv::{Content, KeyOperation, Kv};
 use crate::model::objects::multi_register::MultiRegister;
 use crate::model::objects::mutex::Mutex;
 use crate::model::objects::owner_lock::OwnerLock;
 use crate::model::objects::priority_queue::Priority;
 use crate::model::objects::queue::Fifo;
+use crate::model::objects::reentrant_lock::ReentrantLock;
 use crate::model::objects::set::Set;
 use crate::model::objects::stack::Lifo;
+use crate::model::objects::unordered_queue::AnyOrder;
 use crate::model::problem::{Algorithms, Engine, Specialised};
 
 impl Specialised for CasRegister {
@@ -57,6 +60,17 @@ impl Specialised for Kv {
             (Engine::Elements | Engine::General, _) => None,
         },
         count: |_, calls| find_shortage(ValueId::NIL, calls, KeyOperation::as_register),
+        ..Algorithms::NONE
+    };
+}
+
+impl Specialised for Keyspace {
+    const SPECIALISED: Algorithms<Self> = Algorithms {
+        engines: &[Engine::Elements],
+        decide_with: |_, problem, budget| snapshots::decide(problem, budget),
+        narrow: |keyspace, calls, _, budget| {
+            Some(snapshots::narrowing::narrow(keyspace, calls, budget))
+        },
         ..Algorithms::NONE
     };
 }
@@ -122,6 +136,14 @@ impl Specialised for OwnerLock {
     };
 }
 
+impl Specialised for ReentrantLock {
+    const SPECIALISED: Algorithms<Self> = Algorithms {
+        engines: &[Engine::Elements],
+        decide_with: |_, problem, budget| owner_lock::decide_reentrant(problem, budget),
+        ..Algorithms::NONE
+    };
+}
+
 impl Specialised for FencingToken {
     const SPECIALISED: Algorithms<Self> = Algorithms {
         engines: &[Engine::Elements],
@@ -148,6 +170,12 @@ impl<D: Discipline> Specialised for Container<D> {
 impl Ordered for Fifo {
     fn find_order(&self, items: &Items<Self::Item>, emit: impl FnMut(u32)) -> bool {
         queue::order(items, emit)
+    }
+}
+
+impl Ordered for AnyOrder {
+    fn find_order(&self, items: &Items<Self::Item>, emit: impl FnMut(u32)) -> bool {
+        unordered_queue::order(items, emit)
     }
 }
 

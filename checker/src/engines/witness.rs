@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::shared_reads::with_shared_reads;
 use crate::history::operation::{History, NEVER, OpId};
 use crate::model::built_in::Model;
 use crate::model::certificate_error::CertificateError;
@@ -12,6 +13,7 @@ use crate::verifier::{Accepted, ClientStep};
 /// A valid order of the operations of a history.
 ///
 /// It contains every ok operation, the indeterminate operations that it needs, and no failed ones.
+/// It omits the listings that read each key at another moment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Witness {
     /// The operations, first to last.
@@ -114,7 +116,8 @@ impl Visitor for WitnessVerifier<'_> {
         // Each operation that the model needs, with the number of its object and its index there.
         let mut calls = vec![None; history.len()];
         for (object, part) in parts.iter().enumerate() {
-            for (index, call) in (0u32..).zip(&part.calls) {
+            let is_own = |(_, call): &(u32, &Call<_>)| !part.specification.is_shared(call.id);
+            for (index, call) in (0u32..).zip(&part.calls).filter(is_own) {
                 calls[call.id.0 as usize] = Some(call.with_operation((object, index)));
             }
         }
@@ -129,7 +132,7 @@ impl Visitor for WitnessVerifier<'_> {
             },
         )?;
         for (part, order) in parts.iter().zip(orders) {
-            verify_part(history, part, &order)?;
+            verify_part(history, part, &with_shared_reads(part, order))?;
         }
         Ok(accepted)
     }
@@ -144,6 +147,13 @@ pub(crate) fn points_of<O>(calls: &[Call<O>], order: &[u32]) -> Vec<(OpId, u32)>
         (call.id, now)
     };
     order.iter().map(point).collect()
+}
+
+/// Like [`points_of`], without the shared reads of `part`.
+pub(crate) fn own_points<S: Specification>(part: &Part<S>, order: &[u32]) -> Vec<(OpId, u32)> {
+    let mut points = points_of(&part.calls, order);
+    points.retain(|(id, _)| !part.specification.is_shared(*id));
+    points
 }
 
 /// Verifies that `order`, which holds indexes into its calls, is a linearization of `part`.

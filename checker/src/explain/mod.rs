@@ -184,15 +184,14 @@ pub(crate) fn explain<S: Specification>(
         .unwrap_or(ProvenCause { cause: Cause::NoOrder, proof: Vec::new() });
     let states = &listed.states[..listed.states.len().min(MAX_LISTED_STATES)];
     let (states, mut legal) = part.specification.alternatives(history, states, &stuck.operation);
-    // Such a delete counts as a read, but does not return the state.
-    if found_nothing(history, history.operation(stuck.id)) && legal == states {
+    // Such a delete and a listing count as reads, but do not return the state.
+    let is_listing = specification.is_shared(stuck.id);
+    if (is_listing || found_nothing(history, history.operation(stuck.id))) && legal == states {
         legal.clear();
     }
     let longest_list = listed.states.len().max(states.len()).max(legal.len());
     let has_unlisted_states = !listed.is_complete || longest_list > MAX_LISTED_STATES;
-    let seen = part
-        .specification
-        .is_read(&stuck.operation)
+    let seen = (specification.is_read(&stuck.operation) && !is_listing)
         .then(|| history.operation(stuck.id).output().to_string());
     let format_list = |values| format_values(history, seen.as_deref(), values);
     let minimal: Vec<OpId> = smallest.calls.iter().map(|call| call.id).collect();

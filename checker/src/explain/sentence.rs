@@ -226,7 +226,7 @@ impl SentenceBuilder<'_> {
         let failing = operations.iter().find(|record| record.id == *operation);
         let function = failing.map(|record| &*record.f);
         let noun = function
-            .filter(|f| matches!(*f, "cas" | "delete" | "put" | "write" | "append"))
+            .filter(|f| matches!(*f, "cas" | "delete" | "put" | "write" | "append" | "list"))
             .unwrap_or("read");
         let newer = self.describe_newer_operations();
         let before = [Role::Made, Role::Saw].map(|role| self.describe_role(role));

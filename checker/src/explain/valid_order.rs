@@ -8,6 +8,7 @@ use rustc_hash::FxHashSet;
 use super::history_prefix;
 use crate::engines::decide_object;
 use crate::engines::options::Options;
+use crate::engines::shared_reads::order_in_witness;
 use crate::engines::witness::Witness;
 use crate::history::operation::{History, NEVER, OpId};
 use crate::model::budget::{Budget, Limit};
@@ -82,11 +83,8 @@ impl Visitor for FindOrders<'_> {
         let order_of = |part: &Part<S>| {
             let (mut order, failing) = match &positions {
                 Some(positions) => {
-                    let position = |call: &Call<S::Operation>| positions[call.id.0 as usize];
-                    let mut order = part.calls.clone();
-                    order.retain(|call| position(call).is_some());
-                    crate::common::sort::by_key(&mut order, |call| position(call).unwrap_or(0));
-                    (order, None)
+                    let order = order_in_witness(part, positions).into_iter();
+                    (order.map(|index| part.calls[index as usize].clone()).collect(), None)
                 }
                 None => search(part, &mut steps)?,
             };

@@ -27,8 +27,8 @@ pub(crate) fn with_each_meaning<T, E>(
     let decided = |checked| Interpreted { checked, misfit: None };
     let possible = match model {
         _ if history.result_meanings.is_some() => Vec::new(),
-        Model::Kv { results: UpdateResults::Unstated } => possible_meanings(history),
-        Model::Kv { results: UpdateResults::Stated(meanings) } => {
+        Model::Kv { results: UpdateResults::Unstated, .. } => possible_meanings(history),
+        Model::Kv { results: UpdateResults::Stated(meanings), .. } => {
             return check(&with_meanings(history, stated_meanings(history, meanings))).map(decided);
         }
         _ => Vec::new(),

@@ -24,6 +24,7 @@ use crate::history::value::Value;
 use crate::model::budget::Budget;
 use crate::model::built_in::Model;
 use crate::model::certificate_error::CertificateError;
+use crate::model::objects::keyspace::has_listings;
 use crate::model::objects::kv;
 use crate::model::problem::{Engine, Outcome};
 use crate::model::{ModelError, Part, Specification, Visitor};
@@ -91,8 +92,19 @@ pub(crate) fn examine_timed(
     let name = model.to_string();
     let mut check = LinearizabilityCheck::new(history, &name, options, Some(stopwatch));
     check.order = order;
+    // A violation that one key shows is found sooner, and has a cause that can be named.
+    if let Some(keys) = model.keys_of_snapshots(history)?.filter(|_| options.engine.is_none()) {
+        let mut by_key = LinearizabilityCheck::new(history, &name, options, None);
+        by_key.order = WholeOrder::Omitted;
+        let examined = by_key.examine_each(&keys).map_err(rejected)?;
+        if matches!(examined.verdict, Verdict::Invalid(_)) {
+            return Ok(Checked { examined, accepted: None });
+        }
+    }
     let checked = match model {
-        Model::Kv { .. } if options.partition && options.engine.is_none() => {
+        Model::Kv { .. }
+            if options.partition && options.engine.is_none() && !has_listings(history) =>
+        {
             let keys = kv::recorded_keys(history)?;
             let (proved, others) =
                 easy_keys::prove(history, &keys, &check.budget, stopwatch).map_err(rejected)?;
@@ -132,7 +144,10 @@ impl Visitor for LinearizabilityCheck<'_> {
     type Output = Result<Checked, CertificateError>;
 
     fn visit<S: Specification>(mut self, parts: Vec<Part<S>>) -> Self::Output {
-        let examined = if !self.options.partition && parts.len() > 1 {
+        let is_shared =
+            |part: &Part<S>| part.calls.iter().any(|call| part.specification.is_shared(call.id));
+        let examined = if !self.options.partition && parts.len() > 1 && !parts.iter().any(is_shared)
+        {
             self.examine_combined(&parts)?
         } else {
             self.examine_each(&parts)?
@@ -224,7 +239,7 @@ impl<'a> LinearizabilityCheck<'a> {
         if self.order == WholeOrder::Omitted {
             return Ok(Verdict::Valid(Witness { order: Vec::new() }));
         }
-        let points = ordered.iter().map(|(part, order)| witness::points_of(&part.calls, order));
+        let points = ordered.iter().map(|(part, order)| witness::own_points(part, order));
         self.proved.orders.extend(points);
         Ok(Verdict::Valid(Witness::merge(history, &self.proved.orders)))
     }

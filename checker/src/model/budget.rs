@@ -296,6 +296,11 @@ impl BudgetMeter<'_> {
         }
     }
 
+    /// Checks that `bytes` more would fit in the memory limit, without reserving them.
+    pub(crate) fn check_memory(&self, bytes: usize) -> Result<(), Resource> {
+        self.budget.fits(bytes)
+    }
+
     /// Returns the number of steps that this meter has counted.
     pub(crate) fn used(&self) -> u64 {
         self.charged + u64::from(self.steps)

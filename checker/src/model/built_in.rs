@@ -28,6 +28,15 @@ pub enum UpdateResults {
     Stated(Vec<Meaning>),
 }
 
+/// When a `list` of a key-value store reads its keys.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Listings {
+    /// Each key at some moment during the listing.
+    Paginated,
+    /// All keys at one moment.
+    Snapshot,
+}
+
 /// A built-in model with its options.
 ///
 /// The text form is `name` or `name(options)`: `register`, `cas-register(0)`, `cas-register(0,
@@ -57,14 +66,16 @@ pub enum Model {
         /// Interpretation of a `nil` read.
         nil: NilRead,
     },
-    /// A key-value store: `get`, `put`, `append`, `delete`, `cas`.
+    /// A key-value store: `get`, `put`, `append`, `delete`, `cas`, `list`.
     Kv {
         /// What the updates return.
         results: UpdateResults,
+        /// When a `list` reads its keys.
+        listings: Listings,
     },
     /// A lock that does not track its holder: `acquire`, `release`.
     Mutex,
-    /// A set with per-element operations: `add`, `remove`, `contains`.
+    /// A set: `add`, `remove`, `contains`, and `read` of all elements.
     Set,
     /// A set read as a whole: `add`, `read`.
     GrowOnlySet,
@@ -72,6 +83,8 @@ pub enum Model {
     Counter,
     /// A FIFO queue: `enqueue`, `dequeue`.
     Queue,
+    /// A queue whose `dequeue` may return any item: `enqueue`, `dequeue`.
+    UnorderedQueue,
     /// A LIFO stack: `push`, `pop`.
     Stack,
     /// A priority queue of integers: `insert`, `poll`.
@@ -81,6 +94,8 @@ pub enum Model {
     },
     /// A lock or lease that only its holder can renew or release: `acquire`, `renew`, `release`.
     OwnerLock,
+    /// Like [`OwnerLock`](Self::OwnerLock), but its holder may acquire it again.
+    ReentrantLock,
     /// Strictly increasing fencing tokens: `acquire`.
     FencingToken,
     /// An etcd server, as recorded by etcd's robustness tests.
@@ -111,10 +126,11 @@ pub enum ParseModelError {
 
 impl Model {
     /// A key-value store, with nothing stated about the results of its updates.
-    pub const KV: Model = Model::Kv { results: UpdateResults::Unstated };
+    pub const KV: Model =
+        Model::Kv { results: UpdateResults::Unstated, listings: Listings::Paginated };
 
     /// The names of all models.
-    pub const NAMES: [&'static str; 14] = [
+    pub const NAMES: [&'static str; 16] = [
         "register",
         "cas-register",
         "multi-register",
@@ -124,9 +140,11 @@ impl Model {
         "grow-only-set",
         "counter",
         "queue",
+        "unordered-queue",
         "stack",
         "priority-queue",
         "owner-lock",
+        "reentrant-lock",
         "fencing-token",
         "etcd",
     ];
@@ -137,15 +155,15 @@ impl Model {
             "register" => &["read", "write"],
             "cas-register" => &["read", "write", "cas"],
             "multi-register" => &["txn"],
-            "kv" => &["get", "put", "append", "read", "write", "delete", "cas"],
+            "kv" => &["get", "put", "append", "read", "write", "delete", "cas", "list"],
             "mutex" | "fencing-token" => &["acquire", "release"],
-            "set" => &["add", "remove", "contains"],
+            "set" => &["add", "remove", "contains", "read"],
             "grow-only-set" => &["add", "read"],
             "counter" => &["add", "increment", "decrement", "read"],
-            "queue" => &["enqueue", "dequeue"],
+            "queue" | "unordered-queue" => &["enqueue", "dequeue"],
             "stack" => &["push", "pop"],
             "priority-queue" => &["insert", "poll"],
-            "owner-lock" => &["acquire", "renew", "release"],
+            "owner-lock" | "reentrant-lock" => &["acquire", "renew", "release"],
             "etcd" => &["range", "txn", "leasegrant", "leaserevoke", "defragment", "compact"],
             _ => &[],
         }
@@ -173,9 +191,11 @@ impl Model {
             Model::GrowOnlySet => "grow-only-set",
             Model::Counter => "counter",
             Model::Queue => "queue",
+            Model::UnorderedQueue => "unordered-queue",
             Model::Stack => "stack",
             Model::PriorityQueue { .. } => "priority-queue",
             Model::OwnerLock => "owner-lock",
+            Model::ReentrantLock => "reentrant-lock",
             Model::FencingToken => "fencing-token",
             Model::Etcd => "etcd",
         }
@@ -222,16 +242,24 @@ impl FromStr for Model {
                 Ok(Model::MultiRegister { initial, nil })
             }
             "kv" => {
-                let mut results = UpdateResults::Unstated;
+                let (mut results, mut listings) = (UpdateResults::Unstated, Listings::Paginated);
                 // `nil` confirms that every key starts without a value.
                 let is_setting = |option: &&str| !matches!(*option, "" | "nil" | "null");
                 for option in options.split(',').map(str::trim).filter(is_setting) {
+                    if let Some(("list", kind)) = split_option(option) {
+                        listings = match kind {
+                            "paginated" => Listings::Paginated,
+                            "snapshot" => Listings::Snapshot,
+                            _ => return Err(unexpected(option, "kv(list=snapshot), or paginated")),
+                        };
+                        continue;
+                    }
                     let usage = "kv(results=old), or new, found, created or unchecked; for an \
                                  initial value, begin the history with a put of it";
                     results =
                         parse_results_option(option).ok_or_else(|| unexpected(option, usage))?;
                 }
-                Ok(Model::Kv { results })
+                Ok(Model::Kv { results, listings })
             }
             "priority-queue" => match options.trim() {
                 "" | "min" => Ok(Model::PriorityQueue { first: Priority::Min }),
@@ -263,8 +291,10 @@ fn model_without_options(name: &str) -> Option<Model> {
         "grow-only-set" => Model::GrowOnlySet,
         "counter" => Model::Counter,
         "queue" | "fifo-queue" => Model::Queue,
+        "unordered-queue" => Model::UnorderedQueue,
         "stack" => Model::Stack,
         "owner-lock" | "lease" => Model::OwnerLock,
+        "reentrant-lock" => Model::ReentrantLock,
         "fencing-token" => Model::FencingToken,
         "etcd" => Model::Etcd,
         _ => return None,
@@ -281,8 +311,12 @@ fn parse_results_option(option: &str) -> Option<UpdateResults> {
     names.split('+').map(named).collect::<Option<_>>().map(UpdateResults::Stated)
 }
 
+fn split_option(option: &str) -> Option<(&str, &str)> {
+    option.split_once('=').map(|(name, value)| (name.trim(), value.trim()))
+}
+
 fn parse_nil_option(option: &str) -> Option<NilRead> {
-    match option.split_once('=').map(|(name, meaning)| (name.trim(), meaning.trim())) {
+    match split_option(option) {
         Some(("nil", "absent")) => Some(NilRead::Absent),
         Some(("nil", "unknown")) => Some(NilRead::Unknown),
         _ => None,
@@ -335,13 +369,16 @@ impl fmt::Display for Model {
             Model::MultiRegister { initial, .. } => {
                 options.extend(initial.iter().map(|(key, value)| format!("{key}={value}")));
             }
-            Model::Kv { results: UpdateResults::Stated(meanings) } => {
+            Model::Kv { results: UpdateResults::Stated(meanings), .. } => {
                 let names: Vec<&str> = meanings.iter().map(|meaning| meaning.name()).collect();
                 let names = if names.is_empty() { "unchecked".to_owned() } else { names.join("+") };
                 options.push(format!("results={names}"));
             }
             Model::PriorityQueue { first: Priority::Max } => options.push("max".to_owned()),
             _ => {}
+        }
+        if let Model::Kv { listings: Listings::Snapshot, .. } = self {
+            options.push("list=snapshot".to_owned());
         }
         if self.treats_nil_as_unknown() {
             options.push("nil=unknown".to_owned());
@@ -371,6 +408,7 @@ mod tests {
             "kv(results=old)",
             "kv(results=new+found)",
             "kv(results=unchecked)",
+            "kv(results=old, list=snapshot)",
             "mutex",
             "priority-queue",
             "priority-queue(max)",

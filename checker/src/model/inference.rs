@@ -158,7 +158,10 @@ impl<'h> FunctionUsage<'h> {
                         && tokens.intersects(ValueTypes::INTEGER)
                         && !arguments(&["acquire"]).intersects(ValueTypes::INTEGER)
                 }
-                "set" => has("contains") || has("remove"),
+                "set" => {
+                    let sets = ValueTypes::LIST.or(ValueTypes::NIL);
+                    (has("contains") || has("remove")) && results(&["read"]).is_subset_of(sets)
+                }
                 "grow-only-set" => {
                     let sets = results(READ_FUNCTIONS);
                     has("add")
@@ -182,7 +185,7 @@ impl<'h> FunctionUsage<'h> {
                 "kv" => {
                     let lists = ValueTypes::SCALAR.or(ValueTypes::LIST);
                     let has_update = self.has(WRITE_FUNCTIONS) || self.has(&["append", "cas"]);
-                    let has_observer = self.has(READ_FUNCTIONS) || has("cas");
+                    let has_observer = self.has(READ_FUNCTIONS) || self.has(&["cas", "list"]);
                     // A delete is an update, and its result may be an observation.
                     let is_complete =
                         has_update && has_observer || has("delete") && (has_update || has_observer);
@@ -213,7 +216,7 @@ pub(super) fn supported_functions(model: &str) -> &'static [&'static str] {
     match model {
         "register" => &["read", "r", "get", "write", "w", "put"],
         "cas-register" => &["read", "r", "get", "write", "w", "put", "cas"],
-        "kv" => &["get", "read", "r", "put", "write", "w", "append", "delete", "cas"],
+        "kv" => &["get", "read", "r", "put", "write", "w", "append", "delete", "cas", "list"],
         "grow-only-set" => &["add", "read", "r", "get"],
         "counter" => &["add", "increment", "decrement", "read", "r", "get"],
         _ => Model::operations(model),
@@ -223,7 +226,7 @@ pub(super) fn supported_functions(model: &str) -> &'static [&'static str] {
 /// Returns whether to check a history that fits `kv` as that, and not as registers. The names of its
 /// functions decide only if both models give the same verdict.
 fn is_better_as_kv(history: &History, usage: &FunctionUsage<'_>) -> bool {
-    if usage.has(&["append", "delete"]) || has_meaningful_results(history) {
+    if usage.has(&["append", "delete", "list"]) || has_meaningful_results(history) {
         return true;
     }
     let Some(empty) = history.values().find(&Value::text("")) else {
@@ -248,7 +251,8 @@ fn is_better_as_kv(history: &History, usage: &FunctionUsage<'_>) -> bool {
 }
 
 /// Models that can be inferred, from most to least specific. If a history fits several, the first
-/// one is chosen.
+/// one is chosen. The unordered queue and the re-entrant lock allow more than their namesakes, so the user
+/// must choose them.
 const INFERENCE_ORDER: [&str; 14] = [
     "etcd",
     "multi-register",

@@ -35,11 +35,13 @@ use crate::common::vocabulary::{COLLECTIONS, collection_operations};
 use crate::history::operation::{History, OpId, Operation, Outcome, Place};
 use crate::history::value::Value;
 use crate::history::value::intern::ValueId;
-use built_in::Model;
+use built_in::{Listings, Model};
 use cause::{Case, ProvenCause};
 use objects::cas_register::CasRegister;
+use objects::keyspace;
 use objects::queue::Fifo;
 use objects::stack::Lifo;
+use objects::unordered_queue::AnyOrder;
 use problem::Algorithms;
 use record::OperationRecord;
 
@@ -70,6 +72,12 @@ pub trait Specification: Debug + Send + Sync + Sized {
 
     /// Returns whether the operation never changes the state.
     fn is_read(&self, _operation: &Self::Operation) -> bool {
+        false
+    }
+
+    /// Returns whether the operation `id` is a read that other objects have too, and that may take
+    /// effect at another moment on each.
+    fn is_shared(&self, _id: OpId) -> bool {
         false
     }
 
@@ -348,22 +356,54 @@ impl Model {
             Model::MultiRegister { initial, nil } => {
                 Ok(visitor.visit(objects::multi_register::decode_parts(history, initial, *nil)?))
             }
+            Model::Kv { listings, .. } if keyspace::has_listings(history) => {
+                let store = vec![keyspace::decode_store(history)?];
+                Ok(match listings {
+                    Listings::Paginated => visitor.visit(keyspace::split::into_keys(&store)),
+                    Listings::Snapshot => visitor.visit(store),
+                })
+            }
             Model::Kv { .. } => Ok(visitor.visit(objects::kv::decode_parts(history)?)),
             Model::Mutex => Ok(visitor.visit(objects::mutex::decode_parts(history)?)),
+            Model::Set if keyspace::has_whole_reads(history) => {
+                Ok(visitor.visit(keyspace::decode_sets(history)?))
+            }
             Model::Set => Ok(visitor.visit(objects::set::decode_parts(history)?)),
             Model::GrowOnlySet => Ok(visitor.visit(objects::grow_only_set::decode_parts(history)?)),
             Model::Counter => Ok(visitor.visit(objects::counter::decode_parts(history)?)),
             Model::Queue => Ok(visitor.visit(objects::container::decode_parts(history, &Fifo)?)),
+            Model::UnorderedQueue => {
+                Ok(visitor.visit(objects::container::decode_parts(history, &AnyOrder)?))
+            }
             Model::Stack => Ok(visitor.visit(objects::container::decode_parts(history, &Lifo)?)),
             Model::PriorityQueue { first } => {
                 Ok(visitor.visit(objects::container::decode_parts(history, first)?))
             }
             Model::OwnerLock => Ok(visitor.visit(objects::owner_lock::decode_parts(history)?)),
+            Model::ReentrantLock => {
+                Ok(visitor.visit(objects::reentrant_lock::decode_parts(history)?))
+            }
             Model::FencingToken => {
                 Ok(visitor.visit(objects::fencing_token::decode_parts(history)?))
             }
             Model::Etcd => Ok(visitor.visit(etcd::decode_parts(history)?)),
         }
+    }
+
+    /// Returns the history of each key, if `history` has reads of many keys that this model takes as
+    /// snapshots. A violation on one of those keys is a violation of the whole.
+    pub(crate) fn keys_of_snapshots(
+        &self,
+        history: &History,
+    ) -> Result<Option<Vec<Part<objects::kv::Kv>>>, ModelError> {
+        let keyspaces = match self {
+            Model::Kv { listings: Listings::Snapshot, .. } if keyspace::has_listings(history) => {
+                vec![keyspace::decode_store(history)?]
+            }
+            Model::Set if keyspace::has_whole_reads(history) => keyspace::decode_sets(history)?,
+            _ => return Ok(None),
+        };
+        Ok(Some(keyspace::split::into_keys(&keyspaces)))
     }
 }
 

@@ -194,7 +194,7 @@ fn label(f: &str, input: &Value, output: &Value, outcome: Outcome) -> String {
         }
         ("cas", Some([expected, new])) => format!("cas {expected} -> {new}"),
         ("read" | "get" | "alive", _) if succeeded => format!("{f} -> {output}"),
-        ("delete", _) if succeeded && input.is_nil() && !output.is_nil() => {
+        ("delete" | "list", _) if succeeded && input.is_nil() && !output.is_nil() => {
             format!("{f} -> {output}")
         }
         ("dequeue" | "pop" | "poll", _) if succeeded && input.is_nil() && output.is_nil() => {

@@ -339,7 +339,10 @@ impl Spec {
     /// Returns whether the model says what updates return.
     pub(super) fn states_results(&self) -> bool {
         let subject = self.model.as_ref().and_then(ModelChoice::subject);
-        matches!(subject, Some(Subject::Object(Model::Kv { results: UpdateResults::Stated(_) })))
+        matches!(
+            subject,
+            Some(Subject::Object(Model::Kv { results: UpdateResults::Stated(_), .. }))
+        )
     }
 
     /// Returns whether the model says with which value the objects start.

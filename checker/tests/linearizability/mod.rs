@@ -12,6 +12,7 @@ mod model_programs;
 mod recorder;
 mod search_effort;
 mod update_results;
+mod whole_collections;
 
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;

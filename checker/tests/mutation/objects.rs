@@ -32,6 +32,8 @@ fn functions(workload: &str) -> &'static [&'static str] {
         "deletes" => &["read", "write", "delete"],
         "siblings" | "comments" | "sequential" => &["read", "write"],
         "monotonic" => &["read", "increment"],
+        // A listing spans the keys, so `whole_collections` has its oracle.
+        "kv" => &["get", "put", "append", "read", "write", "delete", "cas"],
         model => Model::operations(model.trim_end_matches("(max)")),
     }
 }
@@ -47,6 +49,7 @@ fn argument(workload: &str, f: &str, state: &State, fresh: i64, rng: &mut ChaCha
             let expected = if rng.random_bool(0.8) { state.value.clone() } else { "b".into() };
             Value::list([expected, argument(workload, "put", state, fresh, rng)])
         }
+        ("set", "read") => Value::Nil,
         ("set", _) | ("counter", "add") => rng.random_range(1..3).into(),
         (_, "insert") => (fresh * 7 % 23).into(),
         (_, "write" | "add" | "enqueue" | "push") => fresh.into(),
@@ -87,15 +90,16 @@ fn execute(workload: &str, state: &mut State, op: &Op) -> Option<Value> {
         ("kv", "delete") if is_ok && recorded == Value::Bool(false) => {
             return Some(Value::Bool(!is_absent(&std::mem::take(value))));
         }
-        ("set", f) => {
+        ("set", f) if f != "read" => {
             let had = items.contains(&input);
             items.retain(|it| f == "contains" || *it != input);
             items.extend((f == "add").then_some(input));
+            items.sort();
             if f == "contains" || matches!(recorded, Value::Bool(_)) {
                 return Some(Value::Bool(had != (f == "add")));
             }
         }
-        ("grow-only-set" | "comments", "read") => {
+        ("set" | "grow-only-set" | "comments", "read") => {
             let mut sorted = recorded.as_list().unwrap_or_default().to_vec();
             sorted.sort();
             return Some(if sorted == *items { recorded } else { Value::list(items.clone()) });
@@ -127,6 +131,18 @@ fn execute(workload: &str, state: &mut State, op: &Op) -> Option<Value> {
             let own = Value::Int(if workload == "mutex" { 0 } else { op.process as i64 });
             (if f == "acquire" { value.is_nil() } else { *value == own }).then_some(())?;
             *value = if f == "release" { Value::Nil } else { own };
+        }
+        ("reentrant-lock", f) => {
+            let own = Value::Int(op.process as i64);
+            items.last().map_or(f == "acquire", |holder| *holder == own).then_some(())?;
+            items.extend((f == "acquire").then_some(own));
+            items.truncate(items.len() - usize::from(f == "release"));
+        }
+        ("unordered-queue", "dequeue") if is_ok && items.contains(&recorded) => {
+            items.remove(items.iter().position(|item| *item == recorded)?);
+        }
+        ("unordered-queue", "dequeue") if !items.is_empty() => {
+            return Some(items.remove(op.process as usize % items.len()));
         }
         (_, "enqueue") => items.insert(0, input),
         (_, "push") => items.push(input),
@@ -191,7 +207,7 @@ pub(crate) fn generate(workload: &str, seed: u64, count: i64, final_reads: u64) 
             let f = *functions(workload).choose(rng).expect("a known workload");
             let mut op = op(*process, f, key, argument(workload, f, state, fresh, rng));
             op.output = match (workload, f) {
-                ("set", _) if rng.random_bool(0.8) => Value::Bool(true),
+                ("set", "add" | "remove" | "contains") if rng.random_bool(0.8) => Value::Bool(true),
                 ("fencing-token", "acquire") | (_, "increment" | "decrement") => {
                     (100 + fresh).into()
                 }
@@ -240,6 +256,8 @@ pub(crate) fn is_linearizable(model: &str, ops: &[Op]) -> Option<bool> {
             op.output.as_text().is_none_or(str::is_empty) || op.output == op.input
         }
         ("etcd", _) => etcd::is_covered(op),
+        // Without these, `set` is the model of elle-cli.
+        ("set", "read") => ops.iter().any(|op| matches!(op.f, "remove" | "contains")),
         _ => true,
     };
     ops.iter().all(is_covered).then_some(())?;

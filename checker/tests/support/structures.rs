@@ -2,7 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use rand::{Rng, RngExt, SeedableRng, seq::SliceRandom};
+use rand::{
+    Rng, RngExt, SeedableRng,
+    seq::{IteratorRandom, SliceRandom},
+};
 use rand_chacha::ChaCha8Rng;
 use rashomon_checker::History;
 use rashomon_checker::history::Value;
@@ -18,21 +21,25 @@ pub(crate) enum Structure {
     GrowOnlySet,
     Counter,
     Queue,
+    UnorderedQueue,
     Stack,
     PriorityQueue,
     OwnerLock,
+    ReentrantLock,
     FencingToken,
 }
 
-pub(crate) const STRUCTURES: [Structure; 9] = [
+pub(crate) const STRUCTURES: [Structure; 11] = [
     Structure::Mutex,
     Structure::Set,
     Structure::GrowOnlySet,
     Structure::Counter,
     Structure::Queue,
+    Structure::UnorderedQueue,
     Structure::Stack,
     Structure::PriorityQueue,
     Structure::OwnerLock,
+    Structure::ReentrantLock,
     Structure::FencingToken,
 ];
 
@@ -75,10 +82,12 @@ impl HistoryParameters {
             Structure::GrowOnlySet => "grow-only-set",
             Structure::Counter => "counter",
             Structure::Queue => "queue",
+            Structure::UnorderedQueue => "unordered-queue",
             Structure::Stack => "stack",
             Structure::PriorityQueue if self.max => "priority-queue(max)",
             Structure::PriorityQueue => "priority-queue",
             Structure::OwnerLock => "owner-lock",
+            Structure::ReentrantLock => "reentrant-lock",
             Structure::FencingToken => "fencing-token",
         }
     }
@@ -90,8 +99,8 @@ impl HistoryParameters {
         let item = Value::Int(if again { rng.random_range(0..self.count) } else { fresh });
         let roll = rng.random_range(0..10);
         match self.structure {
-            Structure::Queue if roll < 5 => ("enqueue", item),
-            Structure::Queue => ("dequeue", Value::Nil),
+            Structure::Queue | Structure::UnorderedQueue if roll < 5 => ("enqueue", item),
+            Structure::Queue | Structure::UnorderedQueue => ("dequeue", Value::Nil),
             Structure::Stack if roll < 5 => ("push", item),
             Structure::Stack => ("pop", Value::Nil),
             Structure::PriorityQueue if roll < 5 => ("insert", item),
@@ -105,12 +114,15 @@ impl HistoryParameters {
                 ("add", Value::Int(self.steps[rng.random_range(0..self.steps.len())]))
             }
             Structure::GrowOnlySet | Structure::Counter => ("read", Value::Nil),
-            Structure::OwnerLock if roll == 0 => ("renew", Value::Nil),
-            Structure::Mutex | Structure::OwnerLock if roll < 6 => ("acquire", Value::Nil),
-            Structure::FencingToken if roll < 9 => ("acquire", Value::Nil),
-            Structure::Mutex | Structure::OwnerLock | Structure::FencingToken => {
-                ("release", Value::Nil)
+            Structure::OwnerLock | Structure::ReentrantLock if roll == 0 => ("renew", Value::Nil),
+            Structure::Mutex | Structure::OwnerLock | Structure::ReentrantLock if roll < 6 => {
+                ("acquire", Value::Nil)
             }
+            Structure::FencingToken if roll < 9 => ("acquire", Value::Nil),
+            Structure::Mutex
+            | Structure::OwnerLock
+            | Structure::ReentrantLock
+            | Structure::FencingToken => ("release", Value::Nil),
         }
     }
 
@@ -154,6 +166,8 @@ struct SimulatedObject {
     elements: BTreeSet<i64>,
     sum: i64,
     holder: Option<u64>,
+    /// The number of times that the holder has acquired a re-entrant lock again.
+    depth: u32,
 }
 
 impl SimulatedObject {
@@ -177,6 +191,9 @@ impl SimulatedObject {
                     false => self.items[index],
                 };
                 let next = match f {
+                    "dequeue" if parameters.structure == Structure::UnorderedQueue => {
+                        (0..self.items.len()).choose(rng)
+                    }
                     "dequeue" => (0..self.items.len()).next(),
                     "pop" => (0..self.items.len()).next_back(),
                     _ => (0..self.items.len()).min_by_key(priority),
@@ -208,6 +225,17 @@ impl SimulatedObject {
             }
             "acquire" if self.holder.is_none() => {
                 self.holder = Some(process);
+                Value::Nil
+            }
+            "acquire"
+                if self.holder == Some(process)
+                    && parameters.structure == Structure::ReentrantLock =>
+            {
+                self.depth += 1;
+                Value::Nil
+            }
+            "release" if self.holder == Some(process) && self.depth > 0 => {
+                self.depth -= 1;
                 Value::Nil
             }
             "release" if self.holder == Some(process) => {

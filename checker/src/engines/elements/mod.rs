@@ -8,9 +8,10 @@
 //! | mutex, set element | flip between two states as late as possible, earliest deadline first ([`two_state`]) | n log n |
 //! | counter with equal increments | increment as late as possible, earliest deadline first ([`counter`]) | n log n |
 //! | queue | scan the enqueues and the dequeues in lockstep ([`container::queue`]) | n |
+//! | unordered queue | enqueue as late and dequeue as early as possible ([`container::unordered_queue`]) | n log n |
 //! | stack | repeatedly find an item that can be at the bottom ([`container::stack`]) | n log n |
 //! | priority queue | dequeue each item as early as possible, highest priority first ([`container::priority_queue`]) | n log n |
-//! | lock with owner, lease | check that the intervals of definite ownership do not overlap ([`owner_lock`]) | n |
+//! | lock with owner, re-entrant lock, lease | check that the intervals of definite ownership do not overlap ([`owner_lock`]) | n |
 //! | fencing tokens | order by token ([`fencing_token`]) | n log n |
 //! | grow-only set | order reads by inclusion ([`grow_only_set`]) | n log n + size of all reads |
 //!
@@ -193,6 +194,7 @@ mod tests {
     fn locks_agree_with_brute_force() {
         assert_agrees_with_oracle(Structure::Mutex, 0);
         assert_agrees_with_oracle(Structure::OwnerLock, 0);
+        assert_agrees_with_oracle(Structure::ReentrantLock, 0);
         assert_agrees_with_oracle(Structure::FencingToken, 0);
     }
 
@@ -211,7 +213,12 @@ mod tests {
     #[test]
     #[ignore = "gate"]
     fn containers_agree_with_brute_force() {
-        for of in [Structure::Queue, Structure::Stack, Structure::PriorityQueue] {
+        for of in [
+            Structure::Queue,
+            Structure::UnorderedQueue,
+            Structure::Stack,
+            Structure::PriorityQueue,
+        ] {
             assert_agrees_with_oracle(of, 12);
         }
     }

@@ -10,8 +10,10 @@ use rustc_hash::FxHashMap;
 
 use super::run_engine;
 use super::timeline::timeline;
+use crate::model::Call;
 use crate::model::budget::Budget;
 use crate::model::objects::owner_lock::{OwnerLock, OwnerLockOperation};
+use crate::model::objects::reentrant_lock::{Holder, ReentrantLock};
 use crate::model::problem::{Outcome, Problem};
 use OwnerLockOperation::{Acquire, Release, Renew};
 
@@ -61,4 +63,29 @@ pub(crate) fn decide(
         }
         Ok(Some(Ok(order)))
     })
+}
+
+/// Like [`decide`], for a lock that its holder may acquire again. Only the outermost acquire and release
+/// of a process change the holder, so the others count as renewals.
+pub(crate) fn decide_reentrant(
+    problem: &Problem<'_, ReentrantLock>,
+    budget: &Budget,
+) -> Option<Outcome<Option<Holder>>> {
+    let mut depths: FxHashMap<u64, u32> =
+        problem.start.iter().map(|holder| (holder.owner, holder.depth)).collect();
+    let flatten = |call: &Call<OwnerLockOperation>| {
+        let owner = call.operation.owner();
+        let depth = depths.entry(owner).or_default();
+        let (is_nested, after) = match call.operation {
+            Acquire(_) => (*depth > 0, *depth + 1),
+            Renew(_) => (true, *depth),
+            Release(_) => (*depth > 1, depth.saturating_sub(1)),
+        };
+        *depth = after;
+        call.with_operation(if is_nested { Renew(owner) } else { call.operation })
+    };
+    let calls: Vec<Call<OwnerLockOperation>> = problem.calls.iter().map(flatten).collect();
+    let start = &problem.start.map(|holder| holder.owner);
+    let outcome = decide(&Problem { specification: &OwnerLock, start, calls: &calls }, budget)?;
+    Some(outcome.map_states(|owner| owner.map(|owner| Holder { owner, depth: 1 })))
 }

@@ -39,6 +39,11 @@ pub(crate) trait Discipline: Clone + Debug + Send + Sync + Sized + 'static {
     /// Inserts `item` so that the front of `items` is always the next to be removed.
     fn put(&self, items: &mut VecDeque<Self::Item>, item: Self::Item);
 
+    /// Returns the position of `item` in `items`, if a removal may return it next.
+    fn position_of_next(&self, items: &VecDeque<Self::Item>, item: Self::Item) -> Option<usize> {
+        (items.front() == Some(&item)).then_some(0)
+    }
+
     /// Whether the search may assume which item an indeterminate removal takes: the first item that
     /// no other operation removes, as soon as one exists. Set this only if the assumption never
     /// makes a linearizable history fail the check.
@@ -135,9 +140,12 @@ impl<D: Discipline> Container<D> {
     ) -> bool {
         match operation {
             Put(item) => self.0.put(items, *item),
-            Take(item) if items.front() != Some(item) => return false,
+            Take(item) => {
+                let position = self.0.position_of_next(items, *item);
+                return position.and_then(|position| items.remove(position)).is_some();
+            }
             TakeNothing => return items.is_empty(),
-            Take(_) | TakeUnknown => {
+            TakeUnknown => {
                 items.pop_front();
             }
         }
@@ -222,11 +230,14 @@ impl<D: Discipline> Specification for Container<D> {
         states: &[Self::State],
         operation: &Self::Operation,
     ) -> (Vec<String>, Vec<String>) {
-        let next = |items: &Self::State| {
-            items.front().map_or("nil".to_owned(), |&item| D::describe(history, item))
+        let next = |items: &Self::State| -> Vec<String> {
+            let is_next = |item: &D::Item| self.0.position_of_next(items, *item).is_some();
+            let next = items.iter().copied().take_while(is_next);
+            let nothing = items.is_empty().then(|| "nil".to_owned());
+            next.map(|item| D::describe(history, item)).chain(nothing).collect()
         };
         let is_removal = matches!(operation, Take(_) | TakeNothing);
-        let legal = BTreeSet::from_iter(states.iter().filter(|_| is_removal).map(next));
+        let legal = BTreeSet::from_iter(states.iter().filter(|_| is_removal).flat_map(next));
         (states.iter().map(|it| self.describe(history, it)).collect(), Vec::from_iter(legal))
     }
 

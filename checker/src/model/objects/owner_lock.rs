@@ -17,9 +17,7 @@
 
 use crate::history::operation::{History, Operation, Outcome};
 use crate::model::problem::{Algorithms, Specialised};
-use crate::model::{
-    ModelError, Part, Specification, decode_part, group_by_key, unknown_function_error,
-};
+use crate::model::{ModelError, Part, Specification, split_by_key, unknown_function_error};
 use OwnerLockOperation::{Acquire, Release, Renew};
 
 /// Specification of a lock that tracks its holder.
@@ -47,21 +45,19 @@ impl OwnerLockOperation {
 }
 
 pub(crate) fn decode_parts(history: &History) -> Result<Vec<Part<OwnerLock>>, ModelError> {
-    group_by_key(history)
-        .into_iter()
-        .map(|(key, ids)| {
-            decode_part(history, key, &ids, OwnerLock, |_, operation| decode_operation(operation))
-        })
-        .collect()
+    split_by_key(history, &OwnerLock, |operation| decode_operation(operation, "owner-lock"))
 }
 
-fn decode_operation(operation: Operation<'_>) -> Result<Option<OwnerLockOperation>, ModelError> {
+pub(super) fn decode_operation(
+    operation: Operation<'_>,
+    model: &'static str,
+) -> Result<Option<OwnerLockOperation>, ModelError> {
     let owner = operation.client_number();
     match operation.f() {
         "acquire" => Ok(Some(Acquire(owner))),
         "renew" => Ok((operation.outcome() == Outcome::Ok).then_some(Renew(owner))),
         "release" => Ok(Some(Release(owner))),
-        _ => Err(unknown_function_error(operation, "owner-lock")),
+        _ => Err(unknown_function_error(operation, model)),
     }
 }
 

@@ -10,7 +10,7 @@
 //! `add` and `remove` may return whether they changed the set. If they return the element or `nil`,
 //! that is unknown. No operation involves two elements, so each element is checked as a
 //! separate object (Horn & Kroening, "Faster linearizability checking via P-compositionality",
-//! FORTE 2015). For reads of the whole set, use the `grow-only-set` model.
+//! FORTE 2015). A set that is also read as a whole is a [keyspace](super::keyspace).
 
 use indexmap::IndexMap;
 use rustc_hash::FxBuildHasher;
@@ -79,12 +79,14 @@ pub(crate) fn decode_parts(history: &History) -> Result<Vec<Part<Set>>, ModelErr
     let elements = elements.into_iter();
     elements
         .map(|(element, ids)| {
-            decode_part(history, Some(name(element)), &ids, Set, decode_operation)
+            decode_part(history, Some(name(element)), &ids, Set, |_, it| decode_operation(it))
         })
         .collect()
 }
 
-fn decode_operation(_: &Set, operation: Operation<'_>) -> Result<Option<SetOperation>, ModelError> {
+pub(super) fn decode_operation(
+    operation: Operation<'_>,
+) -> Result<Option<SetOperation>, ModelError> {
     let is_present = match operation.f() {
         "add" => true,
         "remove" => false,

@@ -7,7 +7,7 @@ use crate::consistency::guarantee::Guarantee;
 use crate::history::operation::{History, NEVER, Operation, Outcome};
 use crate::history::value::Value;
 use crate::history::value::intern::ValueId;
-use crate::model::built_in::{Model, UpdateResults};
+use crate::model::built_in::{Listings, Model, UpdateResults};
 use crate::model::objects::kv::found_nothing;
 use crate::transactions::level::{Isolation, Level, Order};
 use crate::transactions::report::{Answer, Report};
@@ -30,12 +30,14 @@ enum Ignored {
 fn ignored_part(model: &str, f: &str) -> Ignored {
     match (model, f) {
         ("fencing-token", "release") => Ignored::Operation,
-        ("mutex" | "owner-lock", _) | ("bank", "transfer") | ("lease-ttl", "revoke") => {
-            Ignored::ArgumentAndResult
-        }
+        ("mutex" | "owner-lock" | "reentrant-lock", _)
+        | ("bank", "transfer")
+        | ("lease-ttl", "revoke") => Ignored::ArgumentAndResult,
         ("log", "subscribe") => Ignored::ArgumentAndResult,
         ("etcd", "defragment") => Ignored::Result,
-        ("log", "read" | "txn") | ("counter", "read" | "r" | "get") => Ignored::Argument,
+        ("log", "read" | "txn") | ("set", "read") | ("counter", "read" | "r" | "get") => {
+            Ignored::Argument
+        }
         ("multi-register" | "fencing-token" | "monotonic", _) => Ignored::Argument,
         ("etcd" | "log" | "watch" | "set" | "counter" | "transactions", _) => Ignored::Nothing,
         (_, "read" | "r" | "get" | "dequeue" | "pop" | "poll" | "drain" | "generate" | "alive") => {
@@ -248,8 +250,13 @@ pub(crate) fn misfit_results(
         clauses.push(format!("`{f}` returns {meaning}"));
         meanings.extend((!meanings.contains(&meaning)).then_some(meaning));
     }
-    let [stated, unchecked] = [meanings, Vec::new()]
-        .map(|meanings| quote(Model::Kv { results: UpdateResults::Stated(meanings) }.to_string()));
+    let listings = match violation.subject {
+        Some(Subject::Object(Model::Kv { listings, .. })) => listings,
+        _ => Listings::Paginated,
+    };
+    let [stated, unchecked] = [meanings, Vec::new()].map(|meanings| {
+        quote(Model::Kv { results: UpdateResults::Stated(meanings), listings }.to_string())
+    });
     let proof = violation.counterexample.as_ref().map_or("", |found| found.explanation.sentence());
     format!(
         "there is a violation if {}; if so, use --model {stated}, and otherwise --model {unchecked}. \

@@ -43,6 +43,7 @@ pub(crate) fn hint(
         }
         (_, VerdictKind::Violation) => keyed_hint(history)
             .or_else(|| checked.overdraft_hint())
+            .or_else(|| checked.reentry_hint())
             .or_else(|| checked.violation_hint()),
         _ => None,
     }
@@ -121,12 +122,23 @@ impl Checked<'_> {
         Some(format!("if accounts may be overdrawn, use {flag}"))
     }
 
+    /// Returns a hint if a lock's only fault is that its holder acquired it again.
+    fn reentry_hint(&self) -> Option<String> {
+        let Some(Subject::Object(Model::Mutex | Model::OwnerLock)) = self.report.subject else {
+            return None;
+        };
+        let flag = self.excusing_flag(&Subject::Object(Model::ReentrantLock))?;
+        Some(format!(
+            "if the lock is re-entrant, so that its holder may acquire it again, use {flag}"
+        ))
+    }
+
     /// Returns a hint if the violation rests on reads of `nil`, which some clients record for an
     /// unknown result. `suspect` is the operation that cannot be explained.
     fn nil_hint(&self, model: Option<&Model>, suspect: Operation<'_>) -> Option<String> {
         let has = |function: &str| self.history.functions().any(|f| f == function);
         let mut lenient = match model {
-            Some(Model::Kv { .. }) if !has("append") && !has("delete") => {
+            Some(Model::Kv { .. }) if !has("append") && !has("delete") && !has("list") => {
                 (if has("cas") { "cas-register" } else { "register" }).parse().ok()
             }
             model => model.cloned(),
@@ -313,19 +325,28 @@ fn initial_state_hint(model: &str, history: &History, suspect: Operation<'_>) ->
     let has_unwritten = || is_unwritten(history, suspect, &result);
     let is_leftover = || has_unwritten() && !same().any(|it| it.output_id() == ValueId::NIL);
     let (f, is_initial) = match model {
+        "kv" if suspect.f() == "list" => {
+            let names: FxHashSet<String> =
+                history.operations().filter_map(Operation::key).map(|key| key.name()).collect();
+            let mut listed = result.as_list().unwrap_or_default().iter();
+            ("put", is_first() && listed.any(|key| !names.contains(&key.name())))
+        }
         "kv" | "no model" => {
             let is_initial = is_first() && has_unwritten();
             ("write", is_initial && !earlier(history, suspect).any(is_overwrite))
         }
         "grow-only-set" | "set-full" => ("add", is_first() && has_unwritten()),
-        "queue" | "total-queue" => ("enqueue", is_leftover()),
+        "queue" | "unordered-queue" | "total-queue" => ("enqueue", is_leftover()),
         "stack" => ("push", is_leftover()),
         "priority-queue" => ("insert", is_leftover()),
+        "set" if suspect.f() == "read" => ("add", is_first() && has_unwritten()),
         "set" => {
             let mut uses = invoked().filter(|it| it.input_id() == suspect.input_id());
             ("add", is_first() && uses.all(|it| it.f() != "add"))
         }
-        "mutex" | "owner-lock" => ("acquire", invoked().all(|it| it.f() != "acquire")),
+        "mutex" | "owner-lock" | "reentrant-lock" => {
+            ("acquire", invoked().all(|it| it.f() != "acquire"))
+        }
         "counter" => {
             let additions =
                 invoked().chain([suspect]).filter(|it| !matches!(it.f(), "read" | "r" | "get"));

@@ -48,10 +48,11 @@ pub(crate) fn why_no_model(history: &History) -> Option<String> {
 fn suggest_aliases(unknown: &[&str], functions: &[&str]) -> Option<String> {
     let is_register = functions.iter().any(|f| matches!(*f, "read" | "write" | "cas"));
     let [read, write] = if is_register { ["read", "write"] } else { ["get", "put"] };
+    let delete = if functions.contains(&"add") { "remove" } else { "delete" };
     let synonyms = [
         (read, "load lookup select query"),
         (write, "set store update save upsert"),
-        ("delete", "del erase unset"),
+        (delete, "del erase unset"),
         ("cas", "compareandset compareandswap"),
         ("acquire", "lock trylock"),
         ("release", "unlock"),

@@ -44,6 +44,7 @@ use crate::linearizability::verdict::{Examined, Verdict};
 use crate::linearizability::{self, Checked, WholeOrder};
 use crate::model::budget::{Budget, Resource};
 use crate::model::built_in::{Model, NilRead, UpdateResults};
+use crate::model::objects::keyspace::has_listings;
 use crate::model::objects::kv::results::empty_deletes;
 use crate::transactions::input::fast_parser::Scanned;
 use crate::transactions::input::history;
@@ -301,6 +302,9 @@ impl Spec {
             _ if self.has_requested_levels() => "transactions span several keys".to_owned(),
             None => "the model cannot be detected from one shard; use --model".to_owned(),
             Some(Subject::Object(Model::Etcd)) => "etcd requests span several keys".to_owned(),
+            Some(Subject::Object(_)) if has_listings(history) => {
+                "`list` spans several keys".to_owned()
+            }
             Some(Subject::Object(_)) => return None,
             Some(other) => format!("{other} needs the whole history"),
         })
@@ -321,7 +325,7 @@ impl Spec {
         budget: &Budget,
     ) -> Result<Report, EvaluationError> {
         let mut history = results::with_refusals_as_failures(history);
-        if let Some(Subject::Object(Model::Kv { results: UpdateResults::Stated(meanings) })) =
+        if let Some(Subject::Object(Model::Kv { results: UpdateResults::Stated(meanings), .. })) =
             subject
             && meanings.is_empty()
         {

@@ -66,7 +66,7 @@ impl Spec {
         history: &History,
         report: &mut Report,
     ) {
-        let Model::Kv { results: UpdateResults::Stated(meanings) } = model else { return };
+        let Model::Kv { results: UpdateResults::Stated(meanings), .. } = model else { return };
         if meanings.is_empty() {
             return;
         }

@@ -113,6 +113,7 @@ fn accesses_by_register(history: &History) -> IndexMap<Register, Vec<Access<'_>>
         }
         match (operation.f(), values.items(argument)) {
             ("read" | "r" | "get", _) => add(None, AccessKind::Observation, result),
+            ("list", _) => {}
             ("cas", _) if operation.output() == Value::Bool(false) => {}
             ("cas", Some(&[expected, new])) => {
                 add(None, AccessKind::Observation, expected);

@@ -89,10 +89,11 @@ impl ModelChoice {
 
     /// Returns the model to check against, adapted to the history's operations.
     pub(crate) fn resolve(&self, history: &History) -> Option<Subject> {
+        let has = |function: &str| history.functions().any(|f| f == function);
         Some(match self.subject()? {
-            // If the history reads the whole set, `set` means elle-cli's model of that name, which
-            // is `set-full` here.
-            Subject::Object(Model::Set) if history.functions().any(|f| f == "read") => {
+            // For a set that only grows and is read as a whole, `set` means elle-cli's model of that
+            // name, which is `set-full` here.
+            Subject::Object(Model::Set) if has("read") && !has("remove") && !has("contains") => {
                 Subject::Collection(Collection::SetFull { linearizable: false })
             }
             subject => subject.clone(),

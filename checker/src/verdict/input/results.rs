@@ -26,7 +26,7 @@ const REFUSABLE_FUNCTIONS: [&str; 7] =
 
 /// Functions for which the checkers draw no conclusion from an indeterminate outcome.
 const OBSERVING_FUNCTIONS: &str =
-    "read range contains dequeue drain poll fetch consume watch alive next increment txn";
+    "read list range contains dequeue drain poll fetch consume watch alive next increment txn";
 
 /// Maximum number of malformed results to set aside. Each costs one pass over the history.
 const MAX_MALFORMED_RESULTS: usize = 16;

@@ -44,6 +44,7 @@ use crate::history::operation::History;
 use crate::history::read::{LoadError, Loaded};
 use crate::history::value::Value;
 use crate::model::built_in::{Model, NilRead};
+use crate::model::objects::keyspace::LIST;
 use crate::model::objects::kv::results::is_update;
 use crate::verdict::input::results::is_acknowledgement;
 use by_key::ByKey;
@@ -171,7 +172,9 @@ impl HistorySource {
     /// so that the history cannot be checked incrementally.
     fn needs_whole_file(&self, event: &Event) -> bool {
         let spec = &self.spec;
-        if spec.system.is_some() {
+        if &*event.f == LIST {
+            return true;
+        } else if spec.system.is_some() {
             return false;
         } else if event.kind != EventType::Invoke {
             // Only the check of a whole file names the results that it leaves unchecked.

@@ -24,6 +24,7 @@ pub(crate) mod priority_queue;
 pub(crate) mod queue;
 mod recorded;
 pub(crate) mod stack;
+pub(crate) mod unordered_queue;
 
 use std::cell::OnceCell;
 use std::collections::VecDeque;

@@ -34,7 +34,7 @@ pub(crate) fn order<T>(items: &Items<T>, mut emit: impl FnMut(u32)) -> bool {
 /// For each dequeue that found the queue empty, returns the earliest instant at which the queue
 /// could have been empty, and the operation's index. Instant `i` lies just after event `i`. Returns
 /// `None` if the queue was never empty during one of these dequeues.
-fn empty_queue_instants<T>(items: &Items<T>) -> Option<Vec<(u32, u32)>> {
+pub(super) fn empty_queue_instants<T>(items: &Items<T>) -> Option<Vec<(u32, u32)>> {
     let mut cuts = Vec::with_capacity(items.empties.len());
     if items.empties.is_empty() {
         return Some(cuts);

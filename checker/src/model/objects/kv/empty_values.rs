@@ -4,9 +4,7 @@
 //! contradict a refused `cas` or a found flag. Such a comparison is therefore not checked while the
 //! key may be empty in the other way.
 
-use super::RecordedOperation::{
-    self, Append, AppendGiving, AppendTo, Cas, CasMismatch, Extend, Get, Overwrite, Put,
-};
+use super::RecordedOperation::{self, Append, CasMismatch, Extend, Get, Overwrite, Put};
 use super::is_empty;
 use crate::common::sort;
 use crate::history::operation::{History, NEVER};
@@ -46,13 +44,9 @@ fn periods_holding(
     is_wanted: &dyn Fn(ValueId) -> bool,
 ) -> Vec<std::ops::Range<u32>> {
     let written = |call: &Call<RecordedOperation>| match call.operation {
-        Put(value) | Append(value) | Extend(value) | Cas(_, value) | Overwrite(value) => {
-            Some(value)
-        }
-        AppendTo { suffix, .. } | AppendGiving { suffix, .. } => Some(suffix),
         // A delete that found nothing counts as such a get, and may have removed an empty value.
         Get(ValueId::NIL) if is_wanted(ValueId::NIL) => Some(ValueId::NIL),
-        Get(_) | CasMismatch(_) => None,
+        other => other.written(),
     };
     // For each index, the earliest completion of an update from there on.
     let mut overwritten = vec![NEVER; calls.len() + 1];

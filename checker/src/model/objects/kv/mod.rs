@@ -14,12 +14,13 @@ pub(crate) mod results;
 
 use std::sync::Arc;
 
-use crate::history::operation::{History, Meaning, NEVER, Operation, Outcome};
+use crate::history::operation::{History, Meaning, NEVER, OpId, Operation, Outcome};
 use crate::history::value::Value;
 use crate::history::value::intern::ValueId;
 use crate::model::cause::{Case, Diagnosed, ProvenCause};
 use crate::model::objects::cas_register::{RegisterOperation, decode_cas};
 use crate::model::problem::{Algorithms, Specialised};
+use crate::model::record::OperationRecord;
 use crate::model::{
     Call, CallsOfKey, ModelError, Part, Specification, calls_by_key, unknown_function_error,
 };
@@ -33,6 +34,16 @@ pub(crate) struct Kv {
     /// The contents that gets returned or that were compared, sorted, without any that is a prefix of another. `None` until
     /// [`Specification::focus`] sets it.
     seen: Option<Arc<[Content]>>,
+    listed: Option<Arc<Listed>>,
+}
+
+/// The listings of a [keyspace](super::keyspace), which count as reads of each of its keys.
+#[derive(Debug)]
+pub(super) struct Listed {
+    /// The successful listings, sorted.
+    pub(super) listings: Vec<OpId>,
+    /// Whether the keys are the elements of a set.
+    pub(super) is_set: bool,
 }
 
 /// The type of a key's content, which determines how appends work.
@@ -112,6 +123,7 @@ enum KvFunction {
     Append,
     Delete,
     Cas,
+    List,
     Unknown,
 }
 
@@ -123,6 +135,7 @@ impl KvFunction {
             "append" => KvFunction::Append,
             "delete" => KvFunction::Delete,
             "cas" => KvFunction::Cas,
+            super::keyspace::LIST => KvFunction::List,
             _ => KvFunction::Unknown,
         }
     }
@@ -140,7 +153,7 @@ pub(crate) fn decode_parts(history: &History) -> Result<Vec<Part<Kv>>, ModelErro
     Ok(recorded_keys(history)?.into_iter().map(|key| decode_key(history, &key)).collect())
 }
 
-/// Groups the operations by key, for [`decode_key`].
+/// Groups the operations by key, for [`decode_key`]. It leaves out the listings.
 pub(crate) fn recorded_keys(
     history: &History,
 ) -> Result<Vec<CallsOfKey<RecordedOperation>>, ModelError> {
@@ -162,6 +175,7 @@ pub(crate) fn recorded_keys(
                 (expected, Some(new)) => RecordedOperation::Cas(expected, new),
                 (expected, None) => RecordedOperation::CasMismatch(expected),
             },
+            KvFunction::List => return Ok(None),
             KvFunction::Unknown => return Err(unknown_function_error(operation, "kv")),
         }))
     })?;
@@ -212,7 +226,7 @@ fn update_with_result(
 }
 
 /// Returns whether `value` is `nil`, `""` or `[]`.
-fn is_empty(history: &History, value: ValueId) -> bool {
+pub(super) fn is_empty(history: &History, value: ValueId) -> bool {
     match history.values().atom(value) {
         Some(Value::Nil) => true,
         Some(Value::Text(text)) => text.is_empty(),
@@ -254,7 +268,7 @@ pub(crate) fn decode_key(history: &History, key: &CallsOfKey<RecordedOperation>)
     } else {
         ContentType::Text
     };
-    let kv = Kv { content_type, seen: None };
+    let kv = Kv { content_type, seen: None, listed: None };
     let decode = |call: &Call<RecordedOperation>| {
         call.with_operation(kv.decode_operation(history, call.operation))
     };
@@ -263,7 +277,37 @@ pub(crate) fn decode_key(history: &History, key: &CallsOfKey<RecordedOperation>)
     Part { key: key.key.clone(), specification: kv, calls, failed }
 }
 
+impl RecordedOperation {
+    /// Returns the value that the operation writes or appends.
+    pub(super) fn written(self) -> Option<ValueId> {
+        use RecordedOperation as Recorded;
+        match self {
+            Recorded::Put(value)
+            | Recorded::Append(value)
+            | Recorded::Extend(value)
+            | Recorded::Overwrite(value)
+            | Recorded::Cas(_, value)
+            | Recorded::AppendTo { suffix: value, .. }
+            | Recorded::AppendGiving { suffix: value, .. } => Some(value),
+            Recorded::Get(_) | Recorded::CasMismatch(_) => None,
+        }
+    }
+}
+
 impl Kv {
+    /// Returns the specification of a key that is never appended to.
+    pub(super) fn of_whole_values() -> Self {
+        Kv { content_type: ContentType::Whole, seen: None, listed: None }
+    }
+
+    pub(super) fn with_listings(self, listed: Arc<Listed>) -> Self {
+        Kv { listed: Some(listed), ..self }
+    }
+
+    fn is_element_of_set(&self) -> bool {
+        self.listed.as_ref().is_some_and(|listed| listed.is_set)
+    }
+
     fn decode_operation(&self, history: &History, operation: RecordedOperation) -> KeyOperation {
         let content = |value| self.decode_content(history, value);
         // The appended value is one item, even if it is itself a list.
@@ -354,6 +398,15 @@ impl KeyOperation {
             Put(content) => Some(content),
             Cas(pair) | ReplaceOther(pair) => Some(&pair[1]),
             Get(_) | Append(_) | Extend(_) | CasMismatch(_) => None,
+        }
+    }
+
+    /// Returns the content that the operation compares the state with, if it does.
+    pub(crate) fn compared(&self) -> Option<&Content> {
+        match self {
+            Get(content) | CasMismatch(content) => Some(content),
+            Cas(pair) | ReplaceOther(pair) => Some(&pair[0]),
+            Put(_) | Append(_) | Extend(_) => None,
         }
     }
 
@@ -492,7 +545,7 @@ impl Specification for Kv {
     fn focus(&self, calls: &[Call<KeyOperation>]) -> Option<Self> {
         let seen = (self.content_type != ContentType::Whole)
             .then(|| longest_observed_contents(calls, &self.init()))?;
-        Some(Kv { content_type: self.content_type, seen: Some(seen) })
+        Some(Kv { seen: Some(seen), ..self.clone() })
     }
 
     fn lost(&self, state: &Content) -> usize {
@@ -501,6 +554,10 @@ impl Specification for Kv {
 
     fn is_read(&self, operation: &KeyOperation) -> bool {
         matches!(operation, Get(_) | CasMismatch(_))
+    }
+
+    fn is_shared(&self, id: OpId) -> bool {
+        self.listed.as_ref().is_some_and(|listed| listed.listings.binary_search(&id).is_ok())
     }
 
     fn overwrites(&self, operation: &KeyOperation) -> bool {
@@ -512,7 +569,7 @@ impl Specification for Kv {
     }
 
     fn returns_state(&self, operation: &KeyOperation) -> bool {
-        matches!(operation, Get(_))
+        matches!(operation, Get(_)) && !self.is_element_of_set()
     }
 
     /// A get after a put starts with the put's value, and a get after an append contains the
@@ -555,7 +612,24 @@ impl Specification for Kv {
     }
 
     fn diagnose(&self, case: &Case<'_, KeyOperation>) -> Option<ProvenCause> {
-        self.proven_cause(case)
+        // The causes are worded for values, and a listing with a duplicate has none of them.
+        let is_read = self.is_read(&case.stuck.operation);
+        let is_listing = self.is_shared(case.stuck.id);
+        (is_read || !is_listing && !self.is_element_of_set()).then(|| self.proven_cause(case))?
+    }
+
+    /// Shows only what a listing says about this key.
+    fn tell(&self, operation: &KeyOperation, record: &mut OperationRecord) {
+        if !self.is_shared(record.id) {
+            return;
+        }
+        let (whole, key) =
+            if self.is_element_of_set() { ("set", "element") } else { ("list", "key") };
+        record.output = match operation {
+            Get(content) if *content == self.init() => format!("a {whole} without this {key}"),
+            Get(_) | CasMismatch(_) => format!("a {whole} with this {key}"),
+            _ => format!("a {whole} with this {key} more than once"),
+        };
     }
 
     fn size(&self, state: &Content) -> usize {
@@ -569,6 +643,8 @@ impl Specification for Kv {
 
     fn describe(&self, history: &History, state: &Content) -> String {
         match state {
+            Content::Whole(ValueId::NIL) if self.is_element_of_set() => "not in the set".to_owned(),
+            _ if self.is_element_of_set() => "in the set".to_owned(),
             Content::Whole(value) => history.values().get(*value).to_string(),
             Content::Text(text) => format!("{text:?}"),
             Content::List(items) => {
@@ -586,7 +662,7 @@ mod tests {
     #[test]
     fn the_verifier_rejects_each_result_that_the_content_contradicts() {
         let text = |text: &str| Content::Text(text.into());
-        let model = Kv { content_type: ContentType::Text, seen: None };
+        let model = Kv { content_type: ContentType::Text, seen: None, listed: None };
         for claimed in ["", "a", "b", "ab", "abc"] {
             let is_held = claimed == "ab";
             for (operation, expected) in [

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use rustc_hash::FxHashSet;
 
+use crate::engines::shared_reads::order_in_witness;
 use crate::engines::witness::Witness;
 use crate::history::operation::{History, NEVER, OpId};
 use crate::history::ties::Tie;
@@ -65,29 +66,35 @@ impl Visitor for Repair<'_> {
     fn visit<S: Specification>(self, parts: Vec<Part<S>>) -> Repaired {
         let Repair { history, witness, budget, max_dead_ends } = self;
         let positions = witness.positions(history);
-        let position = |id: OpId| positions[id.0 as usize];
         let (mut orders, mut unrepaired) = (Vec::new(), ObservedTies::new());
-        for (object, Part { specification, calls, .. }) in parts.iter().enumerate() {
-            let mut calls = Vec::from_iter(calls.iter().filter(|call| position(call.id).is_some()));
-            let ties = history.ties_among(calls.iter().map(|call| call.id).collect());
-            crate::common::sort::by_key(&mut calls, |call| position(call.id).unwrap_or(0));
-            let is_reversed = |tie: &Tie| position(tie.second) < position(tie.first);
-            if !ties.iter().any(is_reversed) {
-                orders.push(calls.iter().map(|call| call.id).collect());
+        // The index of each operation in the order of the object that is being repaired.
+        let mut indices = vec![0; history.len()];
+        for (object, part) in parts.iter().enumerate() {
+            let specification = &part.specification;
+            let calls = order_in_witness(part, &positions).into_iter();
+            let calls = Vec::from_iter(calls.map(|index| &part.calls[index as usize]));
+            for (index, call) in calls.iter().enumerate() {
+                indices[call.id.0 as usize] = index;
+            }
+            let index = |id: OpId| indices[id.0 as usize];
+            let ids: Vec<OpId> = calls.iter().map(|call| call.id).collect();
+            let ties = history.ties_among(ids.clone());
+            let is_reversed = |tie: &Tie| index(tie.second) < index(tie.first);
+            let order = if ties.iter().any(is_reversed) {
+                let mut previous = vec![None; calls.len()];
+                for tie in &ties {
+                    previous[index(tie.second)] = Some(index(tie.first));
+                }
+                Object { specification, calls, previous }.reorder(budget, max_dead_ends)
+            } else {
+                Some(ids)
+            };
+            let Some(mut order) = order else {
+                observe_ties(history, ties, &positions, &is_reversed, object, &mut unrepaired);
                 continue;
-            }
-            let index = |id| calls.partition_point(|call| position(call.id) < position(id));
-            let mut previous = vec![None; calls.len()];
-            for tie in &ties {
-                previous[index(tie.second)] = Some(index(tie.first));
-            }
-            if let Some(order) =
-                (Object { specification, calls, previous }).reorder(budget, max_dead_ends)
-            {
-                orders.push(order);
-                continue;
-            }
-            observe_ties(history, ties, &positions, object, &mut unrepaired);
+            };
+            order.retain(|id| !specification.is_shared(*id));
+            orders.push(order);
         }
         match unrepaired.is_empty() {
             true => Repaired::Exact(merge_in_client_order(history, orders)),
@@ -101,15 +108,21 @@ fn observe_ties(
     history: &History,
     ties: Vec<Tie>,
     positions: &[Option<u32>],
+    is_reversed: &dyn Fn(&Tie) -> bool,
     object: usize,
     observed: &mut ObservedTies,
 ) {
     for tie in ties {
-        let [position, next] =
-            [tie.first, tie.second].map(|id| positions[id.0 as usize].unwrap_or(0));
+        // A shared read has no position.
+        let [first, next] = [tie.first, tie.second].map(|id| positions[id.0 as usize]);
+        let position = first.or(next).unwrap_or(0);
         let second = history.operation(tie.second);
-        let seen =
-            ObservedTie { tie, process: second.process(), is_reversed: next < position, position };
+        let seen = ObservedTie {
+            tie,
+            process: second.process(),
+            is_reversed: is_reversed(&tie),
+            position,
+        };
         observed.entry(Instant { time: second.call_time(), object }).or_default().push(seen);
     }
 }
@@ -117,7 +130,10 @@ fn observe_ties(
 /// Returns all ties of `witness`, as if there were only one object.
 pub(super) fn ties_across_objects(history: &History, witness: &Witness) -> ObservedTies {
     let (ties, mut observed) = (history.ties_among(witness.order.clone()), ObservedTies::new());
-    observe_ties(history, ties, &witness.positions(history), 0, &mut observed);
+    let positions = witness.positions(history);
+    let position = |id: OpId| positions[id.0 as usize];
+    let is_reversed = |tie: &Tie| position(tie.second) < position(tie.first);
+    observe_ties(history, ties, &positions, &is_reversed, 0, &mut observed);
     observed
 }
 
