@@ -186,12 +186,12 @@ impl Enumeration {
         self.add_models(&["set"], ELSEWHERE, &[NO_VALUES], models::set_workload);
         let reads_sets = [Requirement::Model("set".to_owned())];
         self.add_listings("whole-sets", &reads_sets, |script| {
-            models::listing_workload(script, true)
+            models::listing_workload(script, true);
         });
         let lists_keys =
             ["kv", "kv(list=snapshot)"].map(|name| Requirement::Model(name.to_owned()));
         self.add_listings("listings", &lists_keys, |script| {
-            models::listing_workload(script, false)
+            models::listing_workload(script, false);
         });
         self.add_models(&["counter"], ELSEWHERE_AND_OLD, &[ONE_OBJECT, AMOUNTS], |script| {
             models::counter_workload(script, false);

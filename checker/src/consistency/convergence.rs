@@ -24,11 +24,14 @@ pub(super) fn check(objects: &ObjectsByKey<'_>) -> GuaranteeResult {
     let mut tally = ResultAccumulator::default();
     for object in &objects.all {
         let reads = object.final_reads();
-        if reads.len() < 2 {
+        // One final listing may contradict the reads of its keys.
+        if let DataType::Unsupported(why) = &object.kind
+            && !reads.is_empty()
+        {
+            tally.mark_unknown(|| format!("{}{why}", objects.key_prefix(object)));
             continue;
         }
-        if let DataType::Unsupported(why) = &object.kind {
-            tally.mark_unknown(|| format!("{}{why}", objects.key_prefix(object)));
+        if reads.len() < 2 {
             continue;
         }
         tally.tested += reads.len() as u64;

@@ -20,6 +20,7 @@ use crate::history::operation::{self, History, OpId, Operation, Outcome};
 use crate::history::value::Value;
 use crate::history::value::intern::ValueId;
 use crate::model::built_in::NilRead;
+use crate::model::objects::keyspace::LIST;
 use crate::model::objects::kv::found_nothing;
 
 /// The `f` field of the event that announces the final reads, which follow once all faults are
@@ -168,7 +169,7 @@ pub(super) struct Read<'h> {
     pub(super) is_final: bool,
     /// Whether to assume that each process reads from a different node. This applies to Jepsen's
     /// final reads: Jepsen binds each client to one node, but does not record which.
-    process_identifies_node: bool,
+    pub(super) process_identifies_node: bool,
 }
 
 impl Read<'_> {
@@ -190,7 +191,7 @@ impl<'h> ObjectsByKey<'h> {
             let key = key.map(|key| history.values().get(key));
             // Jepsen's `:final?` flag does not imply that the other clients have finished, so a
             // flagged read counts as final only if it follows the last write to its key.
-            let changes = operations.iter().filter(|it| !is_read(it.f()));
+            let changes = operations.iter().filter(|it| !is_observation(it.f()));
             let last_change = changes
                 .map(|it| if it.outcome() == Outcome::Ok { it.ret() } else { it.call() })
                 .max();
@@ -315,7 +316,7 @@ impl<'h> Object<'h> {
             if operation.f() == "remove" {
                 let may_have_effect = operation.outcome() != Outcome::Fail;
                 object.removals.extend(may_have_effect.then_some(operation.id()));
-            } else if is_supported || is_read(operation.f()) {
+            } else if is_supported || is_observation(operation.f()) {
                 // The final reads of an unsupported key leave the eventual guarantees undecided.
                 object.add_operation(history, operation, options, is_final(operation));
             }
@@ -350,7 +351,7 @@ impl<'h> Object<'h> {
         let canonical = |value: ValueId| {
             if is_register && means_absent(history, options, value) { ValueId::NIL } else { value }
         };
-        if is_read(operation.f()) {
+        if is_observation(operation.f()) {
             let output = operation.output_id();
             let is_uninformative = output == ValueId::NIL && options.nil == NilRead::Unknown;
             if operation.outcome() != Outcome::Ok || is_uninformative {
@@ -485,6 +486,11 @@ impl<'h> Object<'h> {
 
 pub(super) fn is_read(f: &str) -> bool {
     matches!(f, "read" | "get" | "r")
+}
+
+/// Returns whether `f` can be a final read. A listing makes its object unsupported.
+fn is_observation(f: &str) -> bool {
+    is_read(f) || f == LIST
 }
 
 /// Returns whether `value` is another spelling of `nil`, as `""` and `[]` are in the model `kv`.

@@ -7,12 +7,12 @@
 //!   remove that had not seen that add removes nothing.
 //! - An element is *removed* if each add that may have taken effect was seen by an acknowledged remove.
 //!
-//! An operation has seen what its client did or read at the same node before. Unless the clocks are
-//! unknown, it has also seen what other clients did or read there. It *follows* what it has seen, and what
-//! the clocks put before it.
+//! An operation has seen what its client did or read at the same node before. It has also seen what other
+//! clients did or read there, if the clocks put that before it. It *follows* what it has seen, and what the
+//! clocks put before it at any node: a store with such clocks lets the later add win.
 
 use indexmap::IndexMap;
-use rustc_hash::{FxBuildHasher, FxHashMap};
+use rustc_hash::{FxBuildHasher, FxHashMap, FxHashSet};
 
 use super::check::ResultAccumulator;
 use super::clocks::Clocks;
@@ -31,14 +31,22 @@ pub(super) fn check(
     clocks: Clocks,
     tally: &mut ResultAccumulator,
 ) -> Option<Violation> {
-    let order = Order { clocks, end: final_reads.iter().map(|read| read.span.call).min()? };
+    let order = Order {
+        clocks,
+        end: final_reads.iter().map(|read| read.span.call).min()?,
+        binds_clients: final_reads.iter().any(|read| read.process_identifies_node),
+    };
+    let mut elements = elements_of(objects, object);
+    if guarantee == Guarantee::NoResurrection {
+        add_sightings(objects, object, &mut elements);
+    }
     let returned: FxHashMap<ValueId, OpId> = final_reads
         .iter()
         .flat_map(|read| read.seen.iter().map(|element| (*element, read.span.id)))
         .collect();
     let (prefix, describe) =
         (objects.key_prefix(object), |it: &Operation<'_>| objects.describe(it.id()));
-    for (value, element) in &elements_of(objects, object) {
+    for (value, element) in &elements {
         if guarantee == Guarantee::NoLostWrites {
             let Some(add) = element.lasting_add(order) else { continue };
             tally.tested += 1;
@@ -79,6 +87,8 @@ struct Order {
     clocks: Clocks,
     /// The position at which the first final read was invoked.
     end: u32,
+    /// Whether each client stays at one node that the history does not name, as in Jepsen.
+    binds_clients: bool,
 }
 
 impl Order {
@@ -91,16 +101,19 @@ impl Order {
         if earlier.outcome() != Outcome::Ok || earlier.answered_by() != later.answered_by() {
             return false;
         }
+        let has_node = later.answered_by().is_some();
         if earlier.process() == later.process() {
-            return earlier.id() < later.id();
+            return (has_node || self.binds_clients) && earlier.id() < later.id();
         }
-        self.clocks != Clocks::Unknown
-            && later.answered_by().is_some()
-            && earlier.ret() < later.call()
+        has_node
+            && match self.clocks {
+                Clocks::Hybrid => earlier.ret() < later.call(),
+                _ => self.is_later_on_every_clock(later, earlier),
+            }
     }
 
-    fn follows(self, later: Operation<'_>, earlier: Operation<'_>) -> bool {
-        let is_later_on_every_clock = match self.clocks {
+    fn is_later_on_every_clock(self, later: Operation<'_>, earlier: Operation<'_>) -> bool {
+        match self.clocks {
             _ if earlier.outcome() != Outcome::Ok => false,
             Clocks::PERFECT if earlier.process() == later.process() => earlier.id() < later.id(),
             Clocks::PERFECT => earlier.ret() < later.call(),
@@ -110,8 +123,11 @@ impl Order {
                 })
             }
             Clocks::Hybrid | Clocks::Unknown => false,
-        };
-        is_later_on_every_clock || self.has_seen(later, earlier)
+        }
+    }
+
+    fn follows(self, later: Operation<'_>, earlier: Operation<'_>) -> bool {
+        self.is_later_on_every_clock(later, earlier) || self.has_seen(later, earlier)
     }
 }
 
@@ -132,6 +148,8 @@ struct Element<'h> {
     sightings: Vec<Operation<'h>>,
 }
 
+type Elements<'h> = IndexMap<ValueId, Element<'h>, FxBuildHasher>;
+
 /// A remove that has seen an add, perhaps through a read.
 struct Removal<'h> {
     add: Operation<'h>,
@@ -139,12 +157,9 @@ struct Removal<'h> {
     remove: Operation<'h>,
 }
 
-fn elements_of<'h>(
-    objects: &ObjectsByKey<'h>,
-    object: &Object<'_>,
-) -> IndexMap<ValueId, Element<'h>, FxBuildHasher> {
+fn elements_of<'h>(objects: &ObjectsByKey<'h>, object: &Object<'_>) -> Elements<'h> {
     let history = objects.history;
-    let mut elements: IndexMap<ValueId, Element<'h>, FxBuildHasher> = IndexMap::default();
+    let mut elements: Elements<'h> = IndexMap::default();
     for add in &object.writes {
         elements.entry(add.value).or_default().adds.push(history.operation(add.span.id));
     }
@@ -153,20 +168,23 @@ fn elements_of<'h>(
             element.removes.push(remove);
         }
     }
+    elements
+}
+
+fn add_sightings<'h>(objects: &ObjectsByKey<'h>, object: &Object<'_>, elements: &mut Elements<'h>) {
+    let mut sighted = FxHashSet::default();
     for read in &object.reads {
-        let operation = history.operation(read.span.id);
+        let operation = objects.history.operation(read.span.id);
         for value in read.seen.iter() {
-            let Some(element) = elements.get_mut(value) else { continue };
-            let is_new = |known: &Operation<'_>| session_of(*known) != session_of(operation);
-            if element.removes.last().is_some_and(|remove| operation.call() < remove.call())
+            if let Some(element) = elements.get_mut(value)
+                && element.removes.last().is_some_and(|remove| operation.call() < remove.call())
                 && element.has_one_add_before(operation)
-                && element.sightings.iter().all(is_new)
+                && sighted.insert((*value, session_of(operation)))
             {
                 element.sightings.push(operation);
             }
         }
     }
-    elements
 }
 
 fn session_of(operation: Operation<'_>) -> (u64, Option<&str>) {

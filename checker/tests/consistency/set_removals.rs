@@ -24,7 +24,7 @@ fn verdict(steps: &[Step<'_>], last: &[u64], clocks: Option<&str>) -> VerdictKin
         }
         let kind = if output == "timeout" { "info" } else { "ok" };
         for (kind, value, delay) in [("invoke", input, 1), (kind, output, 2)] {
-            let time = 10 * time + delay;
+            let (time, node) = (10 * time + delay, Some(node).filter(|node| **node != "-"));
             lines.push(json!({"process": process, "node": node, "type": kind, "f": f, "value": value, "time": time}));
         }
     }
@@ -47,7 +47,7 @@ fn verdict(steps: &[Step<'_>], last: &[u64], clocks: Option<&str>) -> VerdictKin
 #[test]
 fn an_element_is_judged_only_if_every_kind_of_set_agrees() {
     // The verdicts are for unstated, perfect, hybrid and unknown clocks, and for a skew of a second.
-    let by_one_node = [Violation, Violation, Violation, Valid, Violation];
+    let by_one_node = [Violation, Violation, Violation, Valid, Valid];
     for (history, is_returned, expected) in [
         ("0 n1 add", false, [Violation; 5]),
         ("0 n1 add?", false, [Valid; 5]),
@@ -59,6 +59,7 @@ fn an_element_is_judged_only_if_every_kind_of_set_agrees() {
         ("0 n1 add, 1 n2 remove", true, [Valid; 5]),
         ("0 n1 add, 0 n2 remove", true, [Valid; 5]),
         ("0 n1 add, 0 n1 remove", true, [Violation; 5]),
+        ("0 - add, 0 - remove", true, [Valid; 5]),
         ("0 n1 add, 0 n1 remove?", true, [Valid; 5]),
         ("0 n1 add, 1 n1 remove", true, by_one_node),
         ("0 n1 add, 1 n2 read, 1 n2 remove", true, [Violation; 5]),

@@ -118,7 +118,7 @@ fn generate(model: &str, has_ties: bool, rng: &mut ChaCha8Rng) -> Vec<Op> {
             "read" | "dequeue" => "",
             _ => KEYS[rng.random_range(0..KEYS.len())],
         };
-        let longest = [2, 12][rng.random_range(0..2)];
+        let longest = [2, 2, 2, 12, 12, 60][rng.random_range(0..6)];
         let call = *now + u64::from(!has_ties);
         *now = call + rng.random_range(1..=longest);
         let output = (!rng.random_bool(timeouts)).then_some(Value::Null);
@@ -247,6 +247,52 @@ fn a_listing_is_one_snapshot_only_if_the_model_says_so() {
     let found = check("kv(list=snapshot)", TORN_LISTING).counterexample.expect("a violation");
     let shown: BTreeSet<&str> = found.minimal.iter().map(|line| &*line.label).collect();
     assert_eq!(shown, BTreeSet::from([r#"list -> ["b"]"#, "put 1", "put 2"]));
+}
+
+#[test]
+fn a_slow_read_may_see_an_element_that_came_and_went_between_two_quick_ones() {
+    let text = r#"
+{"process":0,"f":"add","value":1,"call":1,"return":100}
+{"process":1,"f":"remove","value":1,"call":2,"return":101}
+{"process":2,"f":"read","output":[1,2],"call":3,"return":99}
+{"process":3,"f":"read","output":[],"call":10,"return":11}
+{"process":3,"f":"read","output":[],"call":20,"return":21}
+{"process":4,"f":"add","value":2,"call":24,"return":25}
+{"process":4,"f":"add","value":3,"call":27,"return":28}
+{"process":3,"f":"read","output":[2,3],"call":30,"return":31}"#;
+    assert_eq!(check("set", text).verdict(), VerdictKind::Valid);
+}
+
+#[test]
+fn a_key_that_only_holds_empty_values_must_be_listed() {
+    for (first, expected) in [(r#""""#, VerdictKind::Violation), ("1", VerdictKind::Valid)] {
+        let text = format!(
+            r#"{{"process":1,"f":"put","key":"a","value":{first},"call":1,"return":2}}
+               {{"process":1,"f":"put","key":"a","value":"","call":3,"return":4}}
+               {{"process":1,"f":"list","output":[],"call":5,"return":6}}"#
+        );
+        assert_eq!(check("kv", &text).verdict(), expected, "{first}");
+    }
+}
+
+#[test]
+fn no_eventual_guarantee_holds_by_ignoring_a_final_listing() {
+    let text = r#"
+{"process":1,"type":"invoke","f":"put","key":"a","value":1}
+{"process":1,"type":"ok","f":"put","key":"a","value":1}
+{"process":"nemesis","type":"info","f":"final-reads"}
+{"process":1,"type":"invoke","f":"get","key":"a","node":"n1"}
+{"process":1,"type":"ok","f":"get","key":"a","node":"n1","value":1}
+{"process":1,"type":"invoke","f":"get","key":"a","node":"n2"}
+{"process":1,"type":"ok","f":"get","key":"a","node":"n2","value":1}
+{"process":1,"type":"invoke","f":"list","node":"n2"}
+{"process":1,"type":"ok","f":"list","node":"n2","value":[]}"#;
+    for guarantee in ["convergence", "no-lost-writes", "no-resurrection"] {
+        let spec = Spec::new().guarantees(Some(guarantee.parse().expect("a guarantee")));
+        let report = spec.check_reader(text.as_bytes(), "history").expect("a report");
+        assert!(report.why().contains("`list`"), "{guarantee}: {}", report.why());
+        assert_eq!(report.verdict(), VerdictKind::Unknown, "{guarantee}");
+    }
 }
 
 #[test]

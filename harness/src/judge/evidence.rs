@@ -103,11 +103,8 @@ impl Evidence {
         let mut findings = missing_evidence(plan, &self.succeeded, self.outcomes(), &faults);
         let schedule = plan.faults.explicit_schedule().filter(|_| !self.has_work_ended);
         if schedule.is_some_and(|schedule| has_unfinished_upgrade(schedule, &faults)) {
-            let message = format!(
-                "the upgrade did not reach its last node, because earlier steps were slow; use \
-                 --time-limit {}s",
-                (3.0 * plan.time_limit_s).ceil()
-            );
+            let message =
+                "the run ended before the upgrade reached its last node; raise --time-limit";
             findings.push(Finding::new(FindingKind::NoEffectiveFault, message));
         }
         findings

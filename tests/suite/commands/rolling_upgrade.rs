@@ -92,7 +92,11 @@ fn an_upgrade_that_does_not_reach_every_node_is_unknown() {
     let line = "test store.toml --nemesis upgrade --nodes 2 --rate 50 --time-limit 4s";
     let run = dir.rashomon(&line.split(' ').collect::<Vec<_>>());
     assert_eq!(run.code(), Some(3), "{}", run.full_output());
-    assert!(run.stdout.contains("did not reach its last node"), "{}", run.full_output());
+    assert!(
+        run.stdout.contains("before the upgrade reached its last node"),
+        "{}",
+        run.full_output()
+    );
 }
 
 #[test]

@@ -39,9 +39,15 @@ pub(crate) trait Discipline: Clone + Debug + Send + Sync + Sized + 'static {
     /// Inserts `item` so that the front of `items` is always the next to be removed.
     fn put(&self, items: &mut VecDeque<Self::Item>, item: Self::Item);
 
-    /// Returns the position of `item` in `items`, if a removal may return it next.
-    fn position_of_next(&self, items: &VecDeque<Self::Item>, item: Self::Item) -> Option<usize> {
-        (items.front() == Some(&item)).then_some(0)
+    /// Whether a removal may return any item, and not only the front.
+    const TAKES_ANY: bool = false;
+
+    /// Returns the function by which [`put`](Self::put) sorts the items, if it does.
+    fn rank(&self) -> Option<fn(Self::Item) -> i64> {
+        match self.removal_order()? {
+            RemovalOrder::Smallest(rank) => Some(rank),
+            RemovalOrder::Oldest | RemovalOrder::Newest => None,
+        }
     }
 
     /// Whether the search may assume which item an indeterminate removal takes: the first item that
@@ -132,6 +138,11 @@ impl<D: Discipline> Container<D> {
         &self.0
     }
 
+    /// Returns the items that a removal may return.
+    fn candidates(items: &VecDeque<D::Item>) -> impl Iterator<Item = D::Item> {
+        items.iter().copied().take(if D::TAKES_ANY { items.len() } else { 1 })
+    }
+
     /// Applies `operation` to `items` if it is legal, and returns whether it is.
     fn apply(
         &self,
@@ -141,7 +152,7 @@ impl<D: Discipline> Container<D> {
         match operation {
             Put(item) => self.0.put(items, *item),
             Take(item) => {
-                let position = self.0.position_of_next(items, *item);
+                let position = Self::candidates(items).position(|other| other == *item);
                 return position.and_then(|position| items.remove(position)).is_some();
             }
             TakeNothing => return items.is_empty(),
@@ -171,11 +182,11 @@ impl<D: Discipline> Specification for Container<D> {
 
     fn replayer(&self, start: &Self::State) -> impl FnMut(&Self::Operation) -> bool {
         // Inserting into the middle of a priority queue takes linear time. So its items wait in a
-        // tree, and the first of them moves to `items` before each removal.
+        // tree, and the one that is due moves to `items` before each removal.
         let (mut items, mut waiting) = (start.clone(), BTreeMap::new());
         let mut insertions = 0_u32;
         move |operation| {
-            let Some(RemovalOrder::Smallest(rank)) = self.0.removal_order() else {
+            let Some(rank) = self.0.rank() else {
                 return self.apply(&mut items, operation);
             };
             if let Put(item) = *operation {
@@ -183,8 +194,13 @@ impl<D: Discipline> Specification for Container<D> {
                 waiting.insert((rank(item), insertions), item);
                 return true;
             }
-            if let Some((_, first)) = waiting.pop_first() {
-                self.0.put(&mut items, first);
+            let from = match *operation {
+                Take(item) if D::TAKES_ANY => rank(item),
+                _ => i64::MIN,
+            };
+            let next = waiting.range((from, 0)..).next().map(|(place, _)| *place);
+            if let Some(item) = next.and_then(|place| waiting.remove(&place)) {
+                self.0.put(&mut items, item);
             }
             self.apply(&mut items, operation)
         }
@@ -231,8 +247,7 @@ impl<D: Discipline> Specification for Container<D> {
         operation: &Self::Operation,
     ) -> (Vec<String>, Vec<String>) {
         let next = |items: &Self::State| -> Vec<String> {
-            let is_next = |item: &D::Item| self.0.position_of_next(items, *item).is_some();
-            let next = items.iter().copied().take_while(is_next);
+            let next = Self::candidates(items);
             let nothing = items.is_empty().then(|| "nil".to_owned());
             next.map(|item| D::describe(history, item)).chain(nothing).collect()
         };

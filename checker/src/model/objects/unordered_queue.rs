@@ -22,6 +22,7 @@ impl Discipline for AnyOrder {
     const EXPECTED: &'static str = Fifo::EXPECTED;
     /// The items that stay longest are the first to keep the queue from being empty.
     const TAKES_IN_ORDER: bool = true;
+    const TAKES_ANY: bool = true;
 
     fn item(history: &History, value: ValueId) -> Option<ValueId> {
         Fifo::item(history, value)
@@ -35,8 +36,8 @@ impl Discipline for AnyOrder {
         items.insert(items.partition_point(|other| *other < item), item);
     }
 
-    fn position_of_next(&self, items: &VecDeque<ValueId>, item: ValueId) -> Option<usize> {
-        items.binary_search(&item).ok()
+    fn rank(&self) -> Option<fn(ValueId) -> i64> {
+        Some(|item| i64::from(item.0))
     }
 
     fn order(&self, items: &Items<ValueId>, emit: impl FnMut(u32)) -> bool {

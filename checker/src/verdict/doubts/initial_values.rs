@@ -284,7 +284,11 @@ fn with_initial_values(
             Model::MultiRegister { initial, nil }
         }
         // A register would leave the results of updates unchecked.
-        _ if has("append") || has("delete") || has_meaningful_results(history) => return None,
+        _ if ["append", "delete", "list"].into_iter().any(has)
+            || has_meaningful_results(history) =>
+        {
+            return None;
+        }
         (_, [(_, value)]) if has("cas") => Model::CasRegister { initial: value.clone(), nil },
         (_, [(_, value)]) => Model::Register { initial: value.clone(), nil },
         _ => return None,

@@ -29,7 +29,7 @@ use std::time::{Duration, Instant};
 
 use rustc_hash::FxHashMap;
 
-use super::error::CheckError;
+use super::error::{CheckError, EvaluationError};
 use super::finding::{Finding, Findings, VerdictKind};
 use super::guarantees::LINEARIZABLE;
 use super::input::subject::Subject;
@@ -43,6 +43,7 @@ use crate::history::format::Format;
 use crate::history::operation::History;
 use crate::history::read::{LoadError, Loaded};
 use crate::history::value::Value;
+use crate::model::ModelError;
 use crate::model::built_in::{Model, NilRead};
 use crate::model::objects::keyspace::LIST;
 use crate::model::objects::kv::results::is_update;
@@ -302,6 +303,11 @@ impl WholeFileCheck {
                     ..
                 })),
             )) => return Ok(false),
+            // A later listing may show that `nil` stands for an empty one.
+            Some(Err(CheckError::Operations { error, .. })) if matches!(&*error, EvaluationError::Model(ModelError::MalformedValue { f, found: Value::Nil, .. }) if f == LIST) =>
+            {
+                return Ok(false);
+            }
             Some(Err(error)) => return Err(error),
         };
         self.size = (report.operations as u64, report.keys);

@@ -172,9 +172,9 @@ fn decode_key(history: &History, key: &CallsOfKey<RecordedOperation>) -> (Part<K
     if !key.calls.iter().filter_map(|call| call.operation.written()).any(is_empty_value) {
         return (part, false);
     }
-    // If only listings read the key, nothing can confuse its empty value with none.
+    // If only listings read the key, and it has no other value to clear, its empty value is not none.
     let as_put = |call: &Call<RecordedOperation>| match call.operation {
-        RecordedOperation::Put(value) => {
+        RecordedOperation::Put(value) if kv::is_empty(history, value) => {
             Some(call.with_operation(KeyOperation::Put(Content::Whole(value))))
         }
         _ => None,

@@ -6,7 +6,8 @@
 //! - A *certain* read gets its result in every order: all updates that could give another result completed
 //!   before an operation that shows this one.
 //! - A read *between* two others with the same result, while no other operation of the key is invoked or
-//!   completes. Whatever changes the key between those two can take effect just after the first.
+//!   completes, and no listing with the other result is pending. Whatever changes the key between those two
+//!   can take effect just after the first.
 
 use std::ops::Range;
 
@@ -140,16 +141,23 @@ impl<'a> Listings<'a> {
         let certainties = [false, true].map(|has_value| Certainty::of(key, &calls, has_value));
 
         let mut needed = Vec::new();
+        // For each result, a position by which all earlier listings with it have completed.
+        let mut pending_until = [0; 2];
         for period in self.boundaries(&calls, &shown_by).windows(2) {
             let runs = || groups.iter().filter_map(|group| self.invoked_in(group, period));
             let mut results = runs().map(|run| is_shown(run.start));
             let first = results.next();
             let is_unanimous = results.all(|result| Some(result) == first);
             for run in runs() {
-                match is_unanimous {
-                    true => self.add_ends(run, period[1], &mut needed),
-                    false => needed.extend(run),
-                }
+                let result = is_shown(run.start);
+                let contested_until =
+                    if is_unanimous { pending_until[usize::from(!result)] } else { NEVER };
+                let contested =
+                    self.all[run.clone()].partition_point(|it| it.call < contested_until);
+                needed.extend(run.start..run.start + contested);
+                self.add_ends(run.start + contested..run.end, period[1], &mut needed);
+                let own = &mut pending_until[usize::from(result)];
+                *own = self.latest_returns[run.end - 1].max(*own);
             }
         }
         for index in needed.into_iter().filter(|index| repeating.binary_search(index).is_err()) {
