@@ -434,7 +434,7 @@ fn an_unsupported_operation_names_the_models_that_support_it() {
         (&["check", "frob.jsonl"][..], "no model has the operation `frob`"),
         (
             &["check", "frob.jsonl", "--model", "kv"],
-            "only get, put, append, read, write, delete, cas; no model supports it",
+            "only get, put, append, read, write, delete, cas, list; no model supports it",
         ),
         (
             &["check", "good.jsonl", "--model", "mutex"],
