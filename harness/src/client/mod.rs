@@ -95,11 +95,14 @@ struct MemberList {
     /// Nodes that clients must not contact: nodes whose role is not to serve clients, and nodes
     /// that are still joining. A joining node might serve data that no other node has.
     hidden: BTreeSet<Node>,
+    /// The number of clients that each node has been given as their home.
+    clients: BTreeMap<Node, usize>,
 }
 
 impl SharedMembership {
     fn new(endpoints: Endpoints, hidden: BTreeSet<Node>) -> Self {
-        SharedMembership(Arc::new(RwLock::new(MemberList { endpoints, hidden })))
+        let clients = BTreeMap::new();
+        SharedMembership(Arc::new(RwLock::new(MemberList { endpoints, hidden, clients })))
     }
 
     /// Returns all nodes that were started and have not left the cluster.
@@ -109,11 +112,24 @@ impl SharedMembership {
 
     /// Returns the nodes that clients may contact.
     fn client_endpoints(&self) -> Endpoints {
-        let MemberList { endpoints, hidden } = &*self.0.read();
+        let MemberList { endpoints, hidden, .. } = &*self.0.read();
         if hidden.is_empty() {
             return endpoints.clone();
         }
         endpoints.iter().filter(|endpoint| !hidden.contains(&endpoint.node)).copied().collect()
+    }
+
+    /// Counts a client of `home`.
+    fn add_client(&self, home: Node) {
+        self.update_list(|list| *list.clients.entry(home).or_default() += 1);
+    }
+
+    /// Returns the one of `endpoints` that has the fewest clients, and counts a new client there.
+    fn choose_home(&self, endpoints: &Endpoints) -> Option<Node> {
+        let nodes = endpoints.iter().map(|endpoint| endpoint.node);
+        let home = nodes.min_by_key(|node| self.0.read().clients.get(node).copied())?;
+        self.add_client(home);
+        Some(home)
     }
 
     /// Adds a node that is joining. Clients do not contact it until [`Self::mark_joined`] is called.

@@ -12,7 +12,9 @@ use rashomon_nemesis::Node;
 use tokio::time::Instant;
 
 use super::connection::{Connection, SessionKind};
-use super::{ClusterHandle, Endpoint, endpoint_or_next, highest_node_number, unchecked_refusal};
+use super::{
+    ClusterHandle, Endpoint, Endpoints, endpoint_or_next, highest_node_number, unchecked_refusal,
+};
 use crate::operation::error_code::ErrorCode;
 use crate::operation::{Answer, Operation, Outcome};
 use crate::plan::Plan;
@@ -87,6 +89,9 @@ impl RetryingClient {
         home: Node,
         is_final_reader: bool,
     ) -> Self {
+        if !is_final_reader {
+            handle.members.add_client(home);
+        }
         RetryingClient {
             handle,
             connection,
@@ -104,6 +109,15 @@ impl RetryingClient {
     /// Sets whether this client starts the cluster's races, which therefore end with the workload.
     pub(super) fn starting_races(self, starts_races: bool) -> Self {
         RetryingClient { next_race: starts_races.then(Instant::now), ..self }
+    }
+
+    /// Replaces a home that is not among `endpoints`. If the workload's clients all moved to the next node,
+    /// they would end up at one, and stop together when that is cut off.
+    fn update_home(&mut self, endpoints: &Endpoints) {
+        let next = endpoint_or_next(endpoints, self.home).node;
+        let is_spread = next != self.home && !self.is_final_reader && !self.handle.rotates_home;
+        let chosen = if is_spread { self.handle.members.choose_home(endpoints) } else { None };
+        self.home = chosen.unwrap_or(next);
     }
 
     /// Returns the session in which a request to `endpoint` would run.
@@ -150,7 +164,7 @@ impl RetryingClient {
         let deadline = began + self.handle.timeout;
         let remaining = || deadline.saturating_duration_since(Instant::now());
         let nodes = highest_node_number(&endpoints);
-        self.home = endpoint_or_next(&endpoints, self.home).node;
+        self.update_home(&endpoints);
         let mut retry =
             RetryState::new(self.home(), nodes, self.handle.workload.is_read(operation))
                 .retry_indeterminate_writes(self.handle.api.retries_safe())
@@ -284,7 +298,9 @@ impl Client for RetryingClient {
         if self.is_final_reader && self.handle.session_use != SessionUse::Guarantee {
             return SessionId::default();
         }
-        let first = endpoint_or_next(&self.handle.members.client_endpoints(), self.home());
+        let endpoints = self.handle.members.client_endpoints();
+        self.update_home(&endpoints);
+        let first = endpoint_or_next(&endpoints, self.home());
         let session = self.session_at(first);
         // A final reader takes no detours, because it must ask its own node about every key.
         let is_required = self.handle.session_use != SessionUse::Unused && !self.is_final_reader;
@@ -319,7 +335,7 @@ mod tests {
     use rashomon_checker::history::Value;
     use rashomon_nemesis::Node;
 
-    use super::super::{DatabaseApi, Endpoints, SharedMembership};
+    use super::super::{DatabaseApi, SharedMembership};
     use super::*;
     use crate::client::connection::SessionKind;
     use crate::client::status::{NotServing, StatusResult};
@@ -376,13 +392,12 @@ mod tests {
         }
     }
 
-    fn client(
-        connection: impl Connection + 'static,
-        session_use: SessionUse,
-        rotates_home: bool,
-    ) -> RetryingClient {
-        let endpoint = |node| Endpoint { node: Node(node), address: ([127, 0, 0, 1], 0).into() };
-        let handle = ClusterHandle {
+    fn endpoint(node: u16) -> Endpoint {
+        Endpoint { node: Node(node), address: ([127, 0, 0, 1], 0).into() }
+    }
+
+    fn handle(session_use: SessionUse, rotates_home: bool) -> ClusterHandle {
+        ClusterHandle {
             api: Arc::new(Store),
             members: SharedMembership::new([1, 2, 3].map(endpoint).into(), [].into()),
             leader_claims: Arc::default(),
@@ -393,8 +408,44 @@ mod tests {
             rotates_home,
             session_use,
             has_unique_values: false,
-        };
-        RetryingClient::new(handle, Box::new(connection), Node(1), false)
+        }
+    }
+
+    fn client(
+        connection: impl Connection + 'static,
+        session_use: SessionUse,
+        rotates_home: bool,
+    ) -> RetryingClient {
+        RetryingClient::new(handle(session_use, rotates_home), Box::new(connection), Node(1), false)
+    }
+
+    /// If all clients had one node, cutting that off would stop the workload.
+    #[tokio::test]
+    async fn clients_stay_spread_over_the_nodes_however_those_are_replaced() {
+        for seed in 0..20 {
+            let mut rng = ChaCha8Rng::seed_from_u64(seed);
+            let handle = handle(SessionUse::Unused, false);
+            let new_client = |home| {
+                let respond = |_| Attempt::Done(Value::Nil);
+                let connection = MockConnection { respond, numbers: None, used: Arc::default() };
+                RetryingClient::new(handle.clone(), Box::new(connection), Node(home), false)
+            };
+            let mut clients = [1, 2, 3, 1, 2].map(new_client);
+            for added in 4..14 {
+                let removed = handle.members.current()[rng.random_range(0..3)].node;
+                handle.members.add_joining(endpoint(added));
+                handle.members.mark_joined(Node(added));
+                handle.members.remove_node(removed);
+                let mut counts = BTreeMap::<Node, usize>::new();
+                for client in &mut clients {
+                    let before = client.home();
+                    let node = client.perform(&"read x".parse().unwrap()).await.node;
+                    assert!(node == before || before == removed, "seed {seed}");
+                    *counts.entry(node).or_default() += 1;
+                }
+                assert_eq!(counts.len(), 3, "seed {seed}: {counts:?}");
+            }
+        }
     }
 
     fn elsewhere(leader: Option<u16>, why: &str) -> Attempt {

@@ -232,7 +232,7 @@ impl NodeSet {
     }
 
     /// Returns the nodes that the set names explicitly.
-    pub(crate) fn named(&self) -> impl Iterator<Item = Node> {
+    pub fn named(&self) -> impl Iterator<Item = Node> {
         self.0.iter().filter_map(|pick| match pick {
             Pick::Node(node) => Some(*node),
             _ => None,

@@ -60,7 +60,7 @@ pub struct Roles {
     pub spared: BTreeSet<Node>,
     /// The nodes that are preferred in place of an unknown leader.
     pub stand_ins: BTreeSet<Node>,
-    /// The nodes that no longer count as members, but may still vote. Faults of links include them.
+    /// The nodes that no longer count as members, but may still vote. Faults include them.
     pub leaving: BTreeSet<Node>,
     /// The kinds of message that the nodes have sent, in the order of their first use.
     pub message_kinds: Vec<MessageKind>,

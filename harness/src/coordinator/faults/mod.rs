@@ -687,7 +687,16 @@ impl FaultScheduler {
                 if let Action::Shutdown(_, nodes) = &mut resolved.action {
                     nodes.extend(self.stopped_targets(fault));
                 }
-                Some(resolved).filter(|resolved| !resolved.action.is_empty())
+                if !resolved.action.is_empty() {
+                    return Some(resolved);
+                }
+                let mut named = fault.sets().into_iter().flat_map(NodeSet::named);
+                if let Some(node) = named.find(|node| self.cluster.gone.contains(node))
+                    && fault.is_injection()
+                {
+                    out.print_progress(|| format!("skipped, {node} has left the cluster: {fault}"));
+                }
+                None
             }
             // The step names a node that was never added because the cluster was full.
             Err(error) => {

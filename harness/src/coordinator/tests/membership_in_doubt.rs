@@ -33,6 +33,7 @@ enum Treatment {
 struct StrictCluster {
     members: BTreeSet<Node>,
     treatment: Treatment,
+    is_live: bool,
 }
 
 impl StrictCluster {
@@ -54,6 +55,10 @@ impl ClusterBehaviour for StrictCluster {
         self.members.contains(&node)
     }
 
+    fn is_live(&mut self) -> bool {
+        self.is_live
+    }
+
     fn order(&mut self, now: u64, _: Node, task: Task) -> Option<(u64, Reply)> {
         // As in a store file, a rejection looks the same as any other failure.
         let failure = Some((MS, Reply::Unknown));
@@ -69,8 +74,12 @@ impl ClusterBehaviour for StrictCluster {
 }
 
 fn run_with(schedule: &str, treatment: Treatment) -> RecordedTestRun {
+    run_on(schedule, treatment, false)
+}
+
+fn run_on(schedule: &str, treatment: Treatment, is_live: bool) -> RecordedTestRun {
     let plan = Plan { nodes: 5, time_limit_s: 10.0, rate: 10.0, ..plan(schedule) };
-    let mut cluster = StrictCluster { members: Node::first(5).collect(), treatment };
+    let mut cluster = StrictCluster { members: Node::first(5).collect(), treatment, is_live };
     drive(&plan, &Profile { hands_over: true, ..profile() }, &mut cluster)
 }
 
@@ -163,7 +172,23 @@ fn a_run_without_a_certain_member_is_undecided() {
 fn a_certain_member_that_serves_nothing_has_not_recovered() {
     let plan = Plan { nodes: 5, time_limit_s: 10.0, rate: 10.0, ..plan("at 1s add") };
     let members = [1, 2, 3, 5].map(Node).into();
-    let mut cluster = StrictCluster { members, treatment: Treatment::TimedOutAndApplied };
+    let mut cluster =
+        StrictCluster { members, treatment: Treatment::TimedOutAndApplied, is_live: false };
     let missing = drive(&plan, &profile(), &mut cluster).recovery.missing;
     assert!(missing.as_ref().is_some_and(|why| why.contains("fails at n4")), "{missing:?}");
+}
+
+#[test]
+fn a_fault_reaches_a_node_until_it_has_left_and_is_then_skipped_with_the_reason() {
+    for (fault, action) in
+        [("kill n1", "kill n1"), ("pause n1", "pause n1"), ("kill leader", "kill n1")]
+    {
+        let schedule = format!("at 1s remove n1; at 1.2s {fault} for 100ms");
+        let pending = run_on(&schedule, Treatment::AcceptedLate, true);
+        assert!(pending.done.iter().any(|(_, done)| done == action), "{:?}", pending.done);
+        assert_eq!(pending.recovery.missing, None, "{fault}");
+    }
+    let left = run_on("at 1s remove n2; at 2s kill n2", Treatment::Accepted, true);
+    let reason = "skipped, n2 has left the cluster: kill n2";
+    assert!(left.messages.iter().any(|message| message.contains(reason)), "{:?}", left.messages);
 }

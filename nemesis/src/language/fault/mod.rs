@@ -251,7 +251,9 @@ impl Fault {
         // Only running nodes can be stopped, and only stopped nodes can be restarted. Link faults
         // also apply to nodes that are down.
         let pool = match self {
-            Fault::Shutdown(..) | Fault::Node(..) => cluster.up(),
+            Fault::Shutdown(..) | Fault::Node(..) => {
+                &(&cluster.nodes | &roles.leaving) - &cluster.down
+            }
             Fault::Restart(_) | Fault::File(..) => cluster.down.clone(),
             // A node that the schedule names explicitly is a valid transfer target even if it is
             // down or already the leader.
