@@ -83,7 +83,7 @@ impl CampaignExecutor<'_> {
         let has_looked = self.has_looked_for_threads.swap(true, Ordering::Relaxed);
         let pace = if has_looked { Pace::Fast } else { Pace::RealAtFirst };
         let has_full_logs = self.limits.keep_valid;
-        let finished =
+        let mut finished =
             runs.execute(directory, VirtualRun { pace, has_full_logs, ..runs.settings })?;
         let results = &finished.judged.results;
         if self.limits.repeats_violations && self.has_new_violation(results, directory) {
@@ -96,6 +96,12 @@ impl CampaignExecutor<'_> {
                 Ok(Err(error)) => Repeated::Failed(with_causes(&error)),
                 Err(_) => Repeated::Failed("a panic in Rashomon".into()),
             };
+            // Another run logs at other times, so only the seed's own waits would still hit their lines.
+            if matches!(repeated, Repeated::Differently { .. })
+                && let Some(command) = runs.virtual_time.repeat_command(runs.plan)
+            {
+                finished.judged.results.reproduce = command;
+            }
             let mut all = self.repeated.lock();
             all.insert(directory.name(), repeated);
         }

@@ -29,6 +29,8 @@ const ADDS_WITH_ALL: u8 = 8;
 /// Never finishes an `add`, but serves meanwhile.
 const NEVER_ADDS: u8 = 9;
 const PANICS_UNDER_LOCK: u8 = 10;
+/// Like [`FRAGILE_AFTER_LINE`], at other times in each run.
+const FRAGILE_AT_RANDOM: u8 = 11;
 
 /// The numbers that were synced and written before each crash, and that were found after it.
 static RECOVERED: Mutex<Vec<[u64; 3]>> = Mutex::new(Vec::new());
@@ -99,6 +101,10 @@ async fn hand_over_regularly<const KIND: u8>(
     network: Network<Primary<KIND>>,
     values: BufferedDisk<BTreeMap<String, Value>>,
 ) {
+    static RUNS: AtomicU64 = AtomicU64::new(0);
+    if KIND == FRAGILE_AT_RANDOM {
+        sleep(Duration::from_millis(7 * (RUNS.fetch_add(1, Relaxed) % 10))).await;
+    }
     loop {
         sleep(Duration::from_millis(40)).await;
         if KIND == FRAGILE_AND_TALKATIVE {
@@ -127,7 +133,8 @@ impl<const KIND: u8> Embedded for Primary<KIND> {
             tokio::spawn(send_messages::<KIND>(setup.network()));
             if KIND == COUNTS_ON_DISK {
                 tokio::spawn(count_on_disk(setup.clone()));
-            } else if matches!(KIND, FRAGILE_AFTER_LINE | FRAGILE_AND_TALKATIVE) {
+            } else if matches!(KIND, FRAGILE_AFTER_LINE | FRAGILE_AND_TALKATIVE | FRAGILE_AT_RANDOM)
+            {
                 tokio::spawn(hand_over_regularly::<KIND>(setup.network(), values.clone()));
             }
         }
@@ -267,10 +274,20 @@ fn history_and_command<E: Embedded>(test: Test<E>, dir: &TestDir) -> (String, St
     (files_named("history.jsonl", dir.path()).concat(), options)
 }
 
+const CUTS_AT_LINES: &str = "then wait 100ms; then wait for rare-log-line from n1 within 5s; \
+                             then cut n1 | rest; then wait 1ms; then heal; then repeat 3 times";
+
+#[test]
+fn the_command_for_a_store_that_is_not_deterministic_still_waits_for_its_log_lines() {
+    let test = seeds::<Primary<FRAGILE_AT_RANDOM>>(3);
+    let test = test.options(&format!("--seed 1 --minimise-time 0s --schedule '{CUTS_AT_LINES}'"));
+    let (_, options) = history_and_command(test, &TestDir::new());
+    assert_eq!(options, "--once --seed 1");
+}
+
 #[test]
 fn a_cut_at_a_log_line_is_saved_as_ordinary_steps_that_another_line_does_not_change() {
-    let aimed = "then wait 100ms; then wait for rare-log-line from n1 within 5s; \
-                 then cut n1 | rest; then wait 1ms; then heal; then repeat 3 times";
+    let aimed = CUTS_AT_LINES;
     let [first, logged, repeated] = [(); 3].map(|()| TestDir::new());
     let (history, options) =
         history_and_command(once::<Primary<FRAGILE_AFTER_LINE>>(3, aimed), &first);
