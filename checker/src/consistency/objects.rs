@@ -497,8 +497,7 @@ fn is_observation(f: &str) -> bool {
 fn means_absent(history: &History, options: &Options, value: ValueId) -> bool {
     let values = history.values();
     options.is_empty_text_absent()
-        && (values.atom(value).and_then(Value::as_text) == Some("")
-            || values.items(value) == Some(&[]))
+        && (values.text(value) == Some("") || values.items(value) == Some(&[]))
 }
 
 /// Returns the value that a failed compare-and-set found, if its error reports one.

@@ -1,7 +1,7 @@
 //! Long histories are decided under the weaker guarantees, and explained by a few operations.
 
-use rashomon_checker::verdict::Report;
-use rashomon_checker::{Options, VerdictKind};
+use rashomon_checker::verdict::{Guarantees, Report};
+use rashomon_checker::{Options, Spec, VerdictKind};
 
 use super::cases::Enumeration;
 
@@ -52,4 +52,41 @@ fn a_read_of_a_very_old_value_has_a_short_proof() {
         let operations = report.guarantees.iter().map(|row| row.operations.len()).max();
         assert!(matches!(operations, Some(3..=5)), "{}", report.why());
     }
+}
+
+#[test]
+fn a_short_cycle_among_many_sessions_is_found_with_little_memory() {
+    const STEPS: usize = 10_000;
+    let filler = |step: usize| match step % 2 {
+        0 => (step / 10 + 2, "write", "z", step.to_string()),
+        _ => (step / 10 + 2, "read", "z", (step - 1).to_string()),
+    };
+    // Each of two clients writes a key, and then misses the other's write.
+    let cycle = [
+        (0, "write", "x", "1"),
+        (1, "write", "y", "1"),
+        (0, "read", "y", "null"),
+        (1, "read", "x", "null"),
+    ];
+    let mut steps: Vec<_> = (0..STEPS).map(filler).collect();
+    steps.splice(
+        7_000..7_000,
+        cycle.map(|(process, f, key, value)| (process, f, key, value.to_owned())),
+    );
+    let line = |(time, (process, f, key, value)): (usize, &(usize, &str, &str, String))| {
+        let (field, call, ret) =
+            (if *f == "read" { "output" } else { "value" }, 2 * time, 2 * time + 1);
+        format!(
+            r#"{{"process":{process},"f":"{f}","key":"{key}","{field}":{value},"call":{call},"return":{ret}}}"#
+        )
+    };
+    let history = steps.iter().enumerate().map(line).collect::<Vec<_>>().join("\n");
+    let spec = Spec::new().guarantees("sequential".parse::<Guarantees>().unwrap());
+    let spec = spec.limits(Options { memory: 300 * STEPS, ..Options::default() });
+    let report = spec.check_reader(history.as_bytes(), "cycle").unwrap();
+    assert_eq!(report.verdict(), VerdictKind::Violation, "{}", report.why());
+    let row = report.guarantees.iter().find(|row| row.guarantee == "sequential").unwrap();
+    let mut proof: Vec<u32> = row.operations.iter().map(|line| line.id.0).collect();
+    proof.sort_unstable();
+    assert_eq!(proof, [7_000, 7_001, 7_002, 7_003]);
 }

@@ -23,6 +23,7 @@
 //! | `causal`, `stale_reads` | causal, causal-convergence |
 //! | `session_views` | causal-memory, pram |
 //! | `coherence`, `regular` | coherence; regular, safe |
+//! | `windows` | the parts of a long history in which violations are looked for first |
 //! | `describe` | descriptions of operations and cycles |
 
 pub mod atomicity;
@@ -37,6 +38,7 @@ pub(crate) mod regular;
 mod sequential_inference;
 mod session_views;
 mod stale_reads;
+mod windows;
 
 use std::cell::{LazyCell, OnceCell};
 
@@ -137,6 +139,18 @@ impl Counterexample {
             older
         });
         Counterexample { cycle, proof, anomaly, shape: CounterexampleKind::StaleRead { older } }
+    }
+
+    /// Replaces the nodes of an excerpt by those that it has `kept` of its history.
+    fn renumber(&mut self, kept: &[u32]) {
+        let mut nodes: Vec<&mut u32> = self.proof.iter_mut().collect();
+        for PathStep { from, to, label } in &mut self.cycle {
+            nodes.extend([from, to].into_iter().chain(&mut label.by));
+        }
+        if let CounterexampleKind::StaleRead { older } = &mut self.shape {
+            nodes.extend(older);
+        }
+        nodes.into_iter().for_each(|node| *node = kept[*node as usize]);
     }
 }
 
@@ -391,13 +405,48 @@ impl CachedModelChecker {
     }
 
     fn check(&self, model: ConsistencyModel, budget: &Budget) -> CheckResult {
-        // The check of coherence takes linear time, so it needs no shortcut.
-        let is_costly = model != ConsistencyModel::Coherence;
-        let is_implied = self.is_linearizable() || (is_costly && self.has_quick_order(budget));
-        if is_implied { CheckResult::Holds } else { self.check_model(model, budget) }
+        if self.is_implied(model, budget) {
+            return CheckResult::Holds;
+        }
+        if let Some(counterexample) = self.violation_in_a_window(model, budget) {
+            return CheckResult::Violated(counterexample);
+        }
+        match self.check_constraints(model, budget) {
+            CheckResult::Holds if model == ConsistencyModel::Sequential => self.find_order(budget),
+            result => result,
+        }
     }
 
-    fn check_model(&self, model: ConsistencyModel, budget: &Budget) -> CheckResult {
+    /// Returns whether a stronger model holds that is quicker to check than `model`.
+    fn is_implied(&self, model: ConsistencyModel, budget: &Budget) -> bool {
+        // The check of coherence takes linear time, so it needs no shortcut.
+        let is_costly = model != ConsistencyModel::Coherence;
+        self.is_linearizable() || (is_costly && self.has_quick_order(budget))
+    }
+
+    fn violation_in_a_window(
+        &self,
+        model: ConsistencyModel,
+        budget: &Budget,
+    ) -> Option<Box<Counterexample>> {
+        if matches!(model, ConsistencyModel::Causal | ConsistencyModel::Coherence) {
+            return None;
+        }
+        for nodes in windows::of(&self.reads_from).take_while(|_| !budget.is_exhausted()) {
+            let window = CachedModelChecker::new(self.reads_from.excerpt(&nodes));
+            if !window.is_implied(model, budget)
+                && let CheckResult::Violated(mut found) = window.check_constraints(model, budget)
+            {
+                found.renumber(&nodes);
+                return Some(found);
+            }
+        }
+        None
+    }
+
+    /// Checks the constraints that `model` puts on the order. They decide every model but sequential
+    /// consistency, which also needs [a search](Self::find_order).
+    fn check_constraints(&self, model: ConsistencyModel, budget: &Budget) -> CheckResult {
         match model {
             ConsistencyModel::Causal => {
                 let causal = self.causal_order(budget);
@@ -414,10 +463,18 @@ impl CachedModelChecker {
                 CheckResult::from_counterexample(coherence::check(&self.reads_from))
             }
             ConsistencyModel::Sequential => {
-                match (self.causal_convergence_result(budget), self.causal_memory_result(budget)) {
-                    (CheckResult::Holds, CheckResult::Holds) => self.check_sequential(budget),
-                    (CheckResult::Holds, memory)
-                    | (CheckResult::Unknown(_), memory @ CheckResult::Violated(_)) => {
+                let convergence = self.causal_convergence_result(budget);
+                if matches!(convergence, CheckResult::Violated(_)) {
+                    return convergence.clone();
+                }
+                match (convergence, self.causal_memory_result(budget)) {
+                    (CheckResult::Holds, CheckResult::Holds) => {
+                        let sorted = &self.causal_order(budget).sorted;
+                        sequential_inference::check_constraints(&self.reads_from, sorted, budget)
+                            .err()
+                            .unwrap_or(CheckResult::Holds)
+                    }
+                    (CheckResult::Holds, memory) | (_, memory @ CheckResult::Violated(_)) => {
                         memory.clone()
                     }
                     (convergence, _) => convergence.clone(),
@@ -484,13 +541,9 @@ impl CachedModelChecker {
         })
     }
 
-    /// Checks sequential consistency, given that all weaker models hold.
-    fn check_sequential(&self, budget: &Budget) -> CheckResult {
+    /// Checks sequential consistency, given that its constraints have no cycle.
+    fn find_order(&self, budget: &Budget) -> CheckResult {
         let reads_from = &self.reads_from;
-        let sorted = &self.causal_order(budget).sorted;
-        if let Err(result) = sequential_inference::check_constraints(reads_from, sorted, budget) {
-            return result;
-        }
         match orders::find_order(&reads_from.steps(), RealTime::Ignored, MAX_SEARCH_EFFORT, budget)
         {
             SearchResult::Stopped(limit) => CheckResult::Unknown(limit.undecided()),

@@ -288,24 +288,23 @@ impl ReadsFromHistory {
     /// Returns a copy without the operations in `removed`. If a write is removed, all reads that
     /// returned it must be removed too.
     pub(super) fn without_operations(&self, removed: &FxHashSet<OpId>) -> Self {
-        let mut positions = vec![u32::MAX; self.len()];
+        let kept = (0..self.len() as u32).filter(|node| !removed.contains(&self.node(*node).id));
+        self.excerpt(&kept.collect::<Vec<_>>())
+    }
+
+    /// Returns a copy with only the sorted nodes `kept`, which must include the write of each read.
+    pub(super) fn excerpt(&self, kept: &[u32]) -> Self {
         let (mut nodes, mut starts) = (Vec::new(), Vec::new());
-        for session in 0..self.session_count() {
-            let start = nodes.len() as u32;
-            for node in self.session(session) {
-                if !removed.contains(&self.node(node).id) {
-                    let (position, session) = (nodes.len() as u32 - start, starts.len() as u32);
-                    positions[node as usize] = nodes.len() as u32;
-                    nodes.push(OperationNode { position, session, ..*self.node(node) });
+        let is_same_session =
+            |one: &u32, next: &u32| self.node(*one).session == self.node(*next).session;
+        for (session, own) in (0..).zip(kept.chunk_by(is_same_session)) {
+            starts.push(nodes.len() as u32);
+            for (position, node) in (0..).zip(own) {
+                let mut node = OperationNode { position, session, ..*self.node(*node) };
+                if let Access::Read(ReadSource::Write(write)) = &mut node.access {
+                    *write = kept.partition_point(|other| other < write) as u32;
                 }
-            }
-            if nodes.len() as u32 > start {
-                starts.push(start);
-            }
-        }
-        for node in &mut nodes {
-            if let Access::Read(ReadSource::Write(write)) = &mut node.access {
-                *write = positions[*write as usize];
+                nodes.push(node);
             }
         }
         starts.push(nodes.len() as u32);
