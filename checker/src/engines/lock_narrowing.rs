@@ -1,12 +1,17 @@
-//! Narrows a violation of a lock that has old indeterminate operations.
+//! Narrows a violation of a lock that is re-entrant, or has old indeterminate operations.
 //!
 //! An indeterminate release may free the lock at any later time, so the shrinker must keep it with every
 //! later operation, even if an earlier acquire has used it up. The engines for locks are greedy: they
 //! never backtrack, and succeed on every linearizable history. So a linearizable history stays
 //! linearizable without a beginning of their order after which the lock is free.
 
+use rustc_hash::FxHashMap;
+
+use super::elements::owner_lock::decide_reentrant;
 use crate::history::operation::NEVER;
 use crate::model::budget::Budget;
+use crate::model::objects::owner_lock::OwnerLockOperation::{self, Acquire, Release, Renew};
+use crate::model::objects::reentrant_lock::ReentrantLock;
 use crate::model::problem::{Engine, Outcome, Problem};
 use crate::model::{Call, Specification};
 
@@ -46,4 +51,47 @@ pub(super) fn narrow<S: Specification>(
     let mut narrowed = Vec::from_iter(kept.cloned());
     crate::common::sort::by_key(&mut narrowed, |call| call.call);
     Some(narrowed)
+}
+
+/// What one process has done with a re-entrant lock. Operations are known by their index.
+#[derive(Default)]
+struct Nesting {
+    /// The acquires that it has not released, the outermost first.
+    held: Vec<usize>,
+    /// Its latest release since it took the lock, with the acquire which that has undone.
+    released: Option<[usize; 2]>,
+}
+
+/// Like [`narrow`], for a re-entrant lock. A process knows its own depth, so a violation is a release or
+/// renewal at depth zero, or an acquire while another process is deeper. Leaving out an acquire together
+/// with its release changes neither.
+pub(super) fn narrow_reentrant(
+    calls: &[Call<OwnerLockOperation>],
+    budget: &Budget,
+) -> Option<Vec<Call<OwnerLockOperation>>> {
+    let problem = Problem { specification: &ReentrantLock, start: &None, calls };
+    let Outcome::Violation { stuck, .. } = decide_reentrant(&problem, budget)? else { return None };
+    let stuck = stuck as usize;
+    let mut processes: FxHashMap<u64, Nesting> = FxHashMap::default();
+    for (index, call) in calls.iter().enumerate().filter(|(index, _)| *index != stuck) {
+        let own = processes.entry(call.operation.owner()).or_default();
+        match call.operation {
+            Acquire(_) if call.ret != NEVER => {
+                own.released.take_if(|_| own.held.is_empty());
+                own.held.push(index);
+            }
+            Release(_) => own.released = own.held.pop().map(|acquire| [acquire, index]),
+            Acquire(_) | Renew(_) => {}
+        }
+    }
+    let cause = match calls[stuck].operation {
+        Acquire(_) => processes.values().find(|process| !process.held.is_empty()),
+        Renew(owner) | Release(owner) => processes.get(&owner),
+    };
+    let mut kept = vec![stuck];
+    if let Some(Nesting { held, released }) = cause {
+        kept.extend(held.first().map_or(released.as_slice().as_flattened(), std::slice::from_ref));
+    }
+    kept.sort_unstable();
+    Some(kept.into_iter().map(|index| calls[index]).collect())
 }

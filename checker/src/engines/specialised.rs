@@ -140,6 +140,7 @@ impl Specialised for ReentrantLock {
     const SPECIALISED: Algorithms<Self> = Algorithms {
         engines: &[Engine::Elements],
         decide_with: |_, problem, budget| owner_lock::decide_reentrant(problem, budget),
+        narrow: |_, calls, _, budget| lock_narrowing::narrow_reentrant(calls, budget),
         ..Algorithms::NONE
     };
 }

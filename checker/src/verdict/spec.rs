@@ -303,7 +303,9 @@ impl Spec {
     /// Returns the model that was set explicitly or by [`Self::system`], without detecting one from
     /// the operations.
     pub(super) fn configured_subject(&self, history: &History) -> Option<Subject> {
-        let chosen = self.model.as_ref().and_then(|choice| choice.resolve(history));
+        let is_linearizable = self.requested().is_some_and(|requested| requested.linearizable);
+        let chosen =
+            self.model.as_ref().and_then(|choice| choice.resolve(history, is_linearizable));
         chosen.or_else(|| self.system.as_ref().map(|(subject, _)| subject.clone()))
     }
 

@@ -6,7 +6,7 @@ use rand::seq::IteratorRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use rashomon_checker::internal::engines::witness::certify;
-use rashomon_checker::verdict::Report;
+use rashomon_checker::verdict::{Guarantees, ModelChoice, Report};
 use rashomon_checker::{Spec, VerdictKind};
 use serde_json::{Value, json};
 
@@ -318,20 +318,46 @@ fn a_listing_that_cannot_be_understood_is_an_error() {
     }
 }
 
+fn lock_log(steps: &[&str]) -> String {
+    let events = |step: &&str| {
+        let (process, f) = step.split_once(' ').expect("a process");
+        format!("{process} :invoke :{f} nil\n{process} :ok :{f} nil\n")
+    };
+    steps.iter().map(events).collect()
+}
+
 #[test]
 fn a_lock_that_its_holder_acquires_again_suggests_the_reentrant_model() {
-    let log = |steps: &[&str]| -> String {
-        let events = |step: &&str| {
-            let (process, f) = step.split_once(' ').expect("a process");
-            format!("{process} :invoke :{f} nil\n{process} :ok :{f} nil\n")
-        };
-        steps.iter().map(events).collect()
-    };
-    let nested = log(&["1 acquire", "1 acquire", "1 release", "1 release", "2 acquire"]);
+    let nested = lock_log(&["1 acquire", "1 acquire", "1 release", "1 release", "2 acquire"]);
     let hint = check("mutex", &nested).hint.expect("a hint");
     assert!(hint.ends_with("--model reentrant-lock"), "{hint}");
     assert_eq!(check("reentrant-lock", &nested).verdict(), VerdictKind::Valid);
-    let still_held = log(&["1 acquire", "1 acquire", "1 release", "2 acquire"]);
+    let still_held = lock_log(&["1 acquire", "1 acquire", "1 release", "2 acquire"]);
     assert_eq!(check("reentrant-lock", &still_held).verdict(), VerdictKind::Violation);
     assert_eq!(check("mutex", &still_held).hint, None);
+}
+
+#[test]
+fn a_violation_of_a_reentrant_lock_is_narrowed_to_the_acquire_that_is_still_held() {
+    let nested = ["1 acquire", "1 acquire", "1 release", "1 release"].repeat(500);
+    let ending = ["1 acquire", "1 acquire", "1 release", "2 acquire"];
+    let report = check("reentrant-lock", &lock_log(&[&nested[..], &ending].concat()));
+    let minimal = report.counterexample.expect("a counterexample").minimal;
+    assert_eq!(minimal.iter().map(|it| it.id.0).collect::<Vec<_>>(), [2_000, 2_003]);
+}
+
+#[test]
+fn a_set_that_only_grows_is_linearizable_if_that_is_asked_for_or_its_adds_have_results() {
+    let torn = r#"{"process":0,"f":"add","value":1,"call":2,"return":3}
+                  {"process":0,"f":"add","value":2,"call":4,"return":5}
+                  {"process":1,"f":"read","output":[2],"call":1,"return":6}
+                  {"process":1,"f":"read","output":[1,2],"call":7,"return":8}"#;
+    assert_eq!(check("set", torn).verdict(), VerdictKind::Valid);
+    let spec = Spec::new().model("set".parse::<ModelChoice>().unwrap());
+    let report = spec.guarantees(Guarantees::linearizable()).check_reader(torn.as_bytes(), "torn");
+    assert_eq!(report.unwrap().verdict(), VerdictKind::Violation);
+    let added_twice = r#"{"process":0,"f":"add","value":1,"output":true,"call":1,"return":2}
+                         {"process":0,"f":"add","value":1,"output":true,"call":3,"return":4}
+                         {"process":0,"f":"read","output":[1],"call":5,"return":6}"#;
+    assert_eq!(check("set", added_twice).verdict(), VerdictKind::Violation);
 }

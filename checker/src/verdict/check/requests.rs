@@ -23,7 +23,7 @@ pub fn complete_merged(report: &mut Report, requested: Guarantees) {
 
 impl Spec {
     /// Returns the guarantees that the user named. `all` means those that apply, and so names none.
-    fn requested(&self) -> Option<&Guarantees> {
+    pub(in crate::verdict) fn requested(&self) -> Option<&Guarantees> {
         self.guarantees.as_ref().filter(|requested| requested.others != Guarantee::ALL)
     }
 

@@ -6,7 +6,8 @@ use std::str::FromStr;
 
 use super::subject::{ParseSubjectError, Subject, Transactions};
 use crate::collections::Collection;
-use crate::history::operation::History;
+use crate::history::operation::{History, Operation};
+use crate::history::value::Value;
 use crate::model::built_in::Model;
 use crate::model::objects::kv::results::has_meaningful_results;
 use crate::verdict::advice::unknown_functions;
@@ -87,13 +88,28 @@ impl ModelChoice {
             }
     }
 
-    /// Returns the model to check against, adapted to the history's operations.
-    pub(crate) fn resolve(&self, history: &History) -> Option<Subject> {
+    /// Returns the model to check against, adapted to the history's operations and to whether the user
+    /// `asks_for_linearizability`.
+    pub(crate) fn resolve(
+        &self,
+        history: &History,
+        asks_for_linearizability: bool,
+    ) -> Option<Subject> {
         let has = |function: &str| history.functions().any(|f| f == function);
+        let returns_flag = |operation: Operation<'_>| {
+            operation.output_id() != operation.input_id()
+                && matches!(history.values().atom(operation.output_id()), Some(Value::Bool(_)))
+        };
+        let is_only_read_whole = || {
+            has("read")
+                && !has("remove")
+                && !has("contains")
+                && !history.operations().any(returns_flag)
+        };
         Some(match self.subject()? {
             // For a set that only grows and is read as a whole, `set` means elle-cli's model of that
             // name, which is `set-full` here.
-            Subject::Object(Model::Set) if has("read") && !has("remove") && !has("contains") => {
+            Subject::Object(Model::Set) if !asks_for_linearizability && is_only_read_whole() => {
                 Subject::Collection(Collection::SetFull { linearizable: false })
             }
             subject => subject.clone(),
