@@ -365,7 +365,7 @@ impl Spec {
                         row.into_iter().collect::<Vec<_>>()
                     };
                     let mut rows = check(self.required().clocks);
-                    name_assumptions(&mut rows, self.stated_clocks(history), &|weaker| {
+                    name_assumptions(&mut rows, self.stated_clocks(history), &|weaker, _| {
                         check(weaker.clocks)
                     });
                     report.guarantees.extend(rows);

@@ -30,12 +30,14 @@ impl Row {
     }
 }
 
+/// Returns the rows under another assumption. If it is given names, it may omit all other rows.
+type Recheck<'a> = dyn Fn(Assumption, Option<&[&str]>) -> Vec<Row> + 'a;
+
 /// Corrects `rows`, which are the results with the `stated` clocks, or else with perfect ones.
-/// `check` returns the rows under another assumption.
 pub(in crate::verdict) fn name_assumptions(
     rows: &mut Vec<Row>,
     stated: Option<Clocks>,
-    check: &dyn Fn(Assumption) -> Vec<Row>,
+    check: &Recheck<'_>,
 ) {
     let [perfect, hybrid, unknown] =
         [Clocks::PERFECT, Clocks::Hybrid, Clocks::Unknown].map(Assumption::from);
@@ -55,8 +57,10 @@ pub(in crate::verdict) fn name_assumptions(
         if open.is_empty() {
             return;
         }
-        let found = check(weaker);
         let is_unstated = weaker == ANY_DESIGN;
+        let names: Vec<&str> = open.iter().map(|index| &*rows[*index].guarantee).collect();
+        let may_conflict = is_unstated || names.contains(&ONE_WRITE_ORDER);
+        let found = check(weaker, (!may_conflict).then_some(&names));
         // The guarantees that are about to become undecided must not hide a conflict between them.
         let conflict = found.iter().find(|row| row.guarantee == ONE_WRITE_ORDER && is_open(row));
         if let Some(conflict) = conflict.filter(|_| is_unstated)

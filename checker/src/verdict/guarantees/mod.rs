@@ -410,12 +410,13 @@ impl GuaranteeCheck<'_> {
             ORDERING_WRITES.contains(guarantee)
                 && (stated.is_none() || given.others.contains(guarantee))
         };
-        let guarantees: &Vec<Guarantee> = &requested.iter().filter(is_rechecked).copied().collect();
-        name_assumptions(&mut rows, stated, &|assumption| {
-            self.rows_of(
-                Question { guarantees, assumption, ..question }.answer(history, budget),
-                history,
-            )
+        name_assumptions(&mut rows, stated, &|assumption, names| {
+            let is_named = |it: &Guarantee| names.is_none_or(|names| names.contains(&it.as_str()));
+            let guarantees: &Vec<Guarantee> =
+                &requested.iter().filter(is_rechecked).copied().filter(is_named).collect();
+            let together = if names.is_none() { question.together } else { &[] };
+            let question = Question { guarantees, together, assumption, ..question };
+            self.rows_of(question.answer(history, budget), history)
         });
         rows
     }
