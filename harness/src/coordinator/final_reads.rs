@@ -18,6 +18,7 @@ use crate::operation::Operation;
 use crate::operation::transaction::steps;
 use crate::results::obstacle::Obstacle;
 use crate::system::Unsettled;
+use crate::workload::custom::LIST;
 
 /// Maximum number of characters of a value shown in a message.
 const MAX_VALUE_CHARS: usize = 80;
@@ -83,10 +84,10 @@ impl FinalReads {
         if !self.rereads {
             return;
         }
-        // Sort lists before comparing them, because concurrent versions (siblings) and set elements
-        // are unordered.
+        // Sort lists before comparing them, because concurrent versions (siblings), set elements and
+        // listed keys are unordered.
         let value = match (&*self.pending[index].f, value.as_list()) {
-            ("read", Some(items)) => {
+            ("read" | LIST, Some(items)) => {
                 let mut items = items.to_vec();
                 items.sort();
                 Value::list(items)

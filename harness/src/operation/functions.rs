@@ -15,7 +15,7 @@ pub fn is_read(f: &str, value: impl FnOnce() -> Value) -> bool {
         // `generate` (an ID), `echo` and `assign` (logs to a consumer) do not change stored data,
         // so they count as reads.
         "read" | "get" | "generate" | "echo" | "poll" | "assign" => true,
-        "fetch" | "alive" | "watch" => true,
+        "fetch" | "alive" | "watch" | "list" => true,
         TRANSACTION => steps(&value()).all(|step| step.is_read()),
         _ => false,
     }

@@ -3,6 +3,7 @@
 use parking_lot::Mutex;
 use rand_chacha::ChaCha8Rng;
 use rashomon_checker::history::Value;
+use rashomon_checker::internal::model::built_in::Model;
 use rashomon_checker::verdict::ModelProgram;
 
 use super::{Generator, Reads, Workload, nil};
@@ -12,6 +13,14 @@ use crate::workload::commands::Commands;
 /// Model name that a plan stores if the model is an external program. A plan never contains the
 /// program's command, so checking an untrusted run executes nothing.
 pub(super) const EXTERNAL_MODEL_NAME: &str = "program";
+
+/// The function that lists the keys of a store. It has no key, and its value is a prefix or nil.
+pub const LIST: &str = "list";
+
+/// Returns whether `f` lists the keys in the built-in `model`. A model program may give the name any meaning.
+pub fn is_listing(model: &str, f: &str) -> bool {
+    f == LIST && matches!(model.parse(), Ok(Model::Kv { .. }))
+}
 
 /// The definition of a custom workload. Its operations come from
 /// [`Cluster::generator`](crate::system::Cluster::generator).

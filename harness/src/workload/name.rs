@@ -9,7 +9,7 @@ use rashomon_checker::internal::verdict::check::self_checked::SELF_CHECKED;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::custom::Custom;
+use super::custom::{self, Custom};
 use super::{ALL, Generator, MAELSTROM_ONLY, Reads, Workload};
 use crate::operation::Operation;
 use crate::workload::commands::{Commands, outages};
@@ -236,11 +236,18 @@ impl WorkloadName {
         }
     }
 
+    /// Returns whether `f` is an operation of this workload that lists the store's keys.
+    pub fn is_listing(self, f: &str) -> bool {
+        custom::is_listing(self.model, f) && self.functions.contains(&f)
+    }
+
     /// Returns the final reads for `keys`.
     pub fn final_reads(self, keys: &[Value]) -> Vec<Operation> {
         match (self.custom, self.reads) {
             (Some(Custom { final_read: None, .. }), _) => Vec::new(),
-            (Some(_), Reads::Whole(f)) if !keys.is_empty() => Reads::Each(f).of(keys),
+            (Some(_), Reads::Whole(f)) if !keys.is_empty() && !self.is_listing(f) => {
+                Reads::Each(f).of(keys)
+            }
             (_, reads) => reads.of(keys),
         }
     }

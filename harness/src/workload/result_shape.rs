@@ -17,8 +17,11 @@ use crate::operation::transaction::TRANSACTION;
 
 impl WorkloadName {
     /// Returns whether the workload's model can interpret `result`, which `operation` returned.
-    /// Custom workloads accept every result, because their shapes are not known.
+    /// Custom workloads accept every result but a listing's, because their shapes are not known.
     pub(crate) fn accepts_result(self, operation: &Operation, result: &Value) -> bool {
+        if self.is_listing(&operation.f) {
+            return is_list_of_keys(result, operation.value.as_text().unwrap_or_default());
+        }
         if self.custom().is_none() && operation.expected_and_new().is_some() {
             return matches!(result, Value::Nil | Value::Bool(_)) || *result == operation.value;
         }
@@ -34,6 +37,15 @@ impl WorkloadName {
             (model, _) => model.parse().map_or(true, |it| is_readable_by(&it, operation, result)),
         }
     }
+}
+
+/// Returns whether `result` is a list of keys that begin with `prefix`. Go writes an empty list as nil.
+fn is_list_of_keys(result: &Value, prefix: &str) -> bool {
+    let is_key = |item: &Value| match item {
+        Value::Nil | Value::List(_) | Value::Map(_) => false,
+        key => key.name().starts_with(prefix),
+    };
+    result.is_nil() || result.as_list().is_some_and(|items| items.iter().all(is_key))
 }
 
 /// Returns whether the checker of `collection` can read a history of just this operation.
@@ -106,6 +118,25 @@ mod tests {
                     assert!(error.is_none(), "{workload}: `{read}` returns {result}: {error:?}");
                 }
             }
+        }
+    }
+
+    #[test]
+    fn a_listing_has_only_keys_with_its_prefix() {
+        let mut custom = crate::workload::custom::Custom::new("objects", "kv(list=snapshot)");
+        custom.reads.push("list".into());
+        let listing = Operation::keyless("list", Value::from("x"));
+        for (result, is_accepted) in [
+            ("null", true),
+            ("[]", true),
+            (r#"["x1","x1"]"#, true),
+            (r#"["x1","y"]"#, false),
+            (r#"[{"key":"x1"}]"#, false),
+            (r#""x1""#, false),
+        ] {
+            let value = serde_json::from_str(result).unwrap();
+            let workload = WorkloadName::from(custom.clone());
+            assert_eq!(workload.accepts_result(&listing, &value), is_accepted, "{result}");
         }
     }
 

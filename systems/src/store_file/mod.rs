@@ -550,7 +550,8 @@ impl StoreFileDefinition {
         };
         match sample {
             Some(sample) => {
-                let result = smoke_test::custom::run(&mut *client, &sample, deadline).await;
+                let result =
+                    smoke_test::custom::run(&mut *client, plan.workload, &sample, deadline).await;
                 result.map_err(explain)?;
             }
             None => {

@@ -11,6 +11,8 @@ mod custom_workloads;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod embedded_suites;
 #[cfg(target_os = "linux")]
+mod listings;
+#[cfg(target_os = "linux")]
 mod missing_programs;
 #[cfg(target_os = "linux")]
 mod process_namespaces;

@@ -9,7 +9,7 @@ use rashomon_checker::internal::common::sort;
 use rashomon_checker::internal::model::built_in::Model;
 use rashomon_checker::verdict::ModelProgram;
 use rashomon_checker::verdict::subject::Subject;
-use rashomon_harness::internal::workload::custom::Custom;
+use rashomon_harness::internal::workload::custom::{Custom, LIST, is_listing};
 use serde::Deserialize;
 
 use super::generator::PLACEHOLDERS;
@@ -33,7 +33,8 @@ pub(crate) struct CustomOperation {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "CustomOperation"))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct CustomOperationFields {
-    /// Whether the operation is read-only. Default: true if its name is `read` or `get`.
+    /// Whether the operation is read-only. Default: true if its name is `read` or `get`, and for the
+    /// `list` of the model `kv`.
     read: Option<bool>,
     /// The method and target, as in `POST /locks/{key}`. Without it, the client program performs
     /// the operation, and only `read` applies.
@@ -154,6 +155,11 @@ impl Workload {
             .chain(self.final_read.as_deref())
     }
 
+    /// Returns whether `f` lists the store's keys in this workload's model.
+    pub(crate) fn is_listing(&self, f: &str) -> bool {
+        self.model.as_ref().is_some_and(|model| is_listing(model, f))
+    }
+
     /// Returns the shell commands that start the workload's operation generator and its model, if
     /// these are external programs.
     pub(crate) fn commands(&self) -> impl Iterator<Item = &String> {
@@ -161,7 +167,7 @@ impl Workload {
     }
 
     /// Returns the names of the operations that the workload can generate.
-    fn functions<'a>(&'a self, file: &'a File) -> Vec<&'a str> {
+    pub(crate) fn functions<'a>(&'a self, file: &'a File) -> Vec<&'a str> {
         let mut functions: Vec<&str> = match self.program {
             Some(_) => file.declared_operations().collect(),
             None => self.operations.iter().map(|it| &*it.f).collect(),
@@ -224,6 +230,9 @@ impl Workload {
                 "`final_read` must be a read: add `read = true` to `[operations.{f}]`"
             ));
         }
+        if functions.iter().any(|f| self.is_listing(f)) {
+            self.check_listings(file)?;
+        }
         let subject = self.model.as_deref().map(str::parse::<Subject>).transpose();
         if let Some(Subject::Object(model)) = subject.map_err(|error| error.to_string())? {
             let known = Model::operations(model.name());
@@ -234,6 +243,28 @@ impl Workload {
                 let (model, known) = (model.name(), known.join(", "));
                 return Err(format!("the model {model} has no operation `{f}`, only {known}"));
             }
+        }
+        Ok(())
+    }
+
+    fn check_listings(&self, file: &File) -> Result<(), String> {
+        let is_prefix = |value: &Value| match value.as_text() {
+            Some(text) => !PLACEHOLDERS.contains(&text),
+            None => value.is_nil(),
+        };
+        let mut listings = self.operations.iter().filter(|operation| operation.f == LIST);
+        if !listings.all(|listing| is_prefix(&listing.value)) {
+            return Err("the `value` of `list` is a prefix of the keys, such as \"x1\"; \
+                        leave it out to list all keys"
+                .into());
+        }
+        if self.keys == Some(0) {
+            return Err("`list` shows the keys of the other operations: remove `keys = 0`".into());
+        }
+        if !file.is_read(LIST) {
+            return Err("`list` changes nothing in the model kv: remove `read = false`, or set \
+                        `read = true` if another model's workload uses it too"
+                .into());
         }
         Ok(())
     }

@@ -46,6 +46,7 @@ pub(crate) fn for_workload(
         let keys = (keys > 0).then(|| Keys::new(keys.into(), per_key));
         return Box::new(WeightedGenerator {
             operations: workload.operations.clone(),
+            workload: plan.workload,
             keys,
             unique: 0,
         });
@@ -63,6 +64,7 @@ pub(crate) fn for_workload(
 #[derive(Debug)]
 struct WeightedGenerator {
     operations: Vec<WeightedOperation>,
+    workload: WorkloadName,
     keys: Option<Keys>,
     /// The last number that was substituted for the placeholder `{unique}`.
     unique: i64,
@@ -73,7 +75,8 @@ impl WeightedGenerator {
         let chosen = self.operations.choose_weighted(rng, |it| u32::from(it.weight));
         let WeightedOperation { f, value, .. } =
             chosen.expect("the weights were validated").clone();
-        let key = self.keys.as_mut().map(|keys| keys.pick(rng));
+        let keys = self.keys.as_mut().filter(|_| !self.workload.is_listing(&f));
+        let key = keys.map(|keys| keys.pick(rng));
         Operation { f: f.into(), key, value: self.fill_placeholders(&value, client, rng) }
     }
 
@@ -146,6 +149,11 @@ impl ProgramGenerator {
                 self.workload.functions.join(", ")
             );
             return Err(program.invalid_response(&line, &expected));
+        }
+        let is_prefix = matches!(value, Value::Nil | Value::Text(_));
+        if self.workload.is_listing(&f) && !(key.is_nil() && is_prefix) {
+            let expected = "a `list` without a key, whose value is a prefix or null";
+            return Err(program.invalid_response(&line, expected));
         }
         Ok(Some(Operation { f: f.into(), key: Some(key).filter(|it| !it.is_nil()), value }))
     }

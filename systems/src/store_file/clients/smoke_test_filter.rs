@@ -1,6 +1,6 @@
 //! Hides the data that the smoke test wrote from the workload's clients. Most workloads never touch
-//! the smoke test's reserved key, but two would see its data: a queue has no keys, and a watch
-//! covers all keys.
+//! the smoke test's reserved key, but some would see its data: a queue has no keys, and a watch or a
+//! listing covers all keys.
 
 use std::time::Duration;
 
@@ -8,6 +8,7 @@ use rashomon_checker::history::Value;
 use rashomon_harness::embedded::Attempt;
 use rashomon_harness::internal::client::Endpoint;
 use rashomon_harness::internal::client::connection::Connection;
+use rashomon_harness::internal::workload::custom::LIST;
 use rashomon_harness::operation::Operation;
 use rashomon_harness::system::BoxFuture;
 use rashomon_nemesis::Node;
@@ -47,7 +48,7 @@ impl Connection for SmokeTestDataFilter {
         timeout: Duration,
     ) -> BoxFuture<'a, Attempt> {
         self.is_smoke_test |= operation.value == SMOKE_TEST_MESSAGE
-            || operation.key.as_ref().is_some_and(is_smoke_test_key);
+            || operation.key.as_ref().is_some_and(is_reserved_key);
         Box::pin(async move {
             match self.connection.send(endpoint, operation, timeout).await {
                 Attempt::Done(value) if !self.is_smoke_test => {
@@ -63,6 +64,11 @@ pub(super) fn is_smoke_test_key(key: &Value) -> bool {
     key.as_text().is_some_and(|key| key.ends_with(SMOKE_TEST_KEY))
 }
 
+/// Like [`is_smoke_test_key`], but also accepts the numbered keys of a custom workload's smoke test.
+pub(super) fn is_reserved_key(key: &Value) -> bool {
+    is_smoke_test_key(key) || key.as_text().is_some_and(|key| key.starts_with(SMOKE_TEST_KEY))
+}
+
 fn hide_smoke_test_data(f: &str, result: Value) -> Attempt {
     Attempt::Done(match (f, result.as_list()) {
         ("dequeue", _) if result == SMOKE_TEST_MESSAGE => {
@@ -73,6 +79,7 @@ fn hide_smoke_test_data(f: &str, result: Value) -> Attempt {
         ("drain", Some(messages)) => {
             Value::list(messages.iter().filter(|it| **it != SMOKE_TEST_MESSAGE).cloned())
         }
+        (LIST, Some(keys)) => Value::list(keys.iter().filter(|it| !is_reserved_key(it)).cloned()),
         ("watch", _) => {
             map_watch_event_keys(&result, |key| (!is_smoke_test_key(key)).then(|| key.clone()))
         }

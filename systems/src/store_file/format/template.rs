@@ -12,6 +12,7 @@ use base64::engine::general_purpose::STANDARD;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use rashomon_checker::internal::history::parsing::exact_json;
 use rashomon_harness::internal::client::{Endpoint, Endpoints};
+use rashomon_harness::internal::workload::custom::LIST;
 use rashomon_harness::operation::Operation;
 use rashomon_harness::run::run_dir::RunDir;
 use serde::de::{Error as _, IgnoredAny};
@@ -364,6 +365,9 @@ pub(crate) fn operation_placeholder_value(
 ) -> String {
     let json = exact_json::to_string;
     match (name, operation.expected_and_new()) {
+        ("key", _) if &*operation.f == LIST && operation.key.is_none() => {
+            operation.value.as_text().unwrap_or_default().to_owned()
+        }
         ("key", _) => operation.key_name(),
         ("old", Some((old, _))) => json(old),
         ("new", Some((_, new))) => json(new),

@@ -12,6 +12,7 @@ use rashomon_harness::internal::client::{DatabaseApi, Endpoint, Endpoints, NodeS
 use rashomon_harness::internal::coordinator::probe::probe_clients_per_node;
 use rashomon_harness::internal::system::command_environment::CommandEnvironment;
 use rashomon_harness::internal::workload::Generator;
+use rashomon_harness::internal::workload::custom::LIST;
 use rashomon_harness::internal::workload::script::Script;
 use rashomon_harness::plan::{Plan, WorkloadName};
 use rashomon_harness::run::run_dir::RunDir;
@@ -359,8 +360,8 @@ impl DatabaseApi for StoreFileCluster {
             None => connection,
         };
         Ok(match self.workload.custom() {
-            Some(_) => connection,
-            None => Box::new(SmokeTestDataFilter::new(connection)),
+            Some(_) if !self.workload.is_listing(LIST) => connection,
+            _ => Box::new(SmokeTestDataFilter::new(connection)),
         })
     }
 

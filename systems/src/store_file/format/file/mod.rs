@@ -559,10 +559,13 @@ impl File {
 
     /// Whether the operation named `f` is read-only.
     pub(crate) fn is_read(&self, f: &str) -> bool {
-        self.operations
-            .get(f)
-            .and_then(|it| it.get_ref().read)
-            .unwrap_or(matches!(f, "read" | "get"))
+        let declared = self.operations.get(f).and_then(|it| it.get_ref().read);
+        declared.unwrap_or_else(|| {
+            let workloads = self.workloads.values().map(|workload| workload.get_ref());
+            let mut users = workloads.filter(|it| it.functions(self).contains(&f)).peekable();
+            matches!(f, "read" | "get")
+                || users.peek().is_some() && users.all(|it| it.is_listing(f))
+        })
     }
 
     /// Whether the file has `[write]` but no `[delete]`, so that a deletion is sent as a write of

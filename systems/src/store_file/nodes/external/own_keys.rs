@@ -210,9 +210,18 @@ impl KeyPrefixConnection {
         let renamed = |key: &Value| Value::text(format!("{}{}", self.keys.prefix, key.name()));
         let key = operation.key.as_ref().map(&renamed);
         let is_transaction = &*operation.f == TRANSACTION;
-        let value = match is_transaction {
-            true => rename_transaction_keys(&operation.value, |key| Some(renamed(key))),
-            false => operation.value.clone(),
+        let is_listing = self.workload.is_listing(&operation.f);
+        let value = match &operation.value {
+            steps if is_transaction => rename_transaction_keys(steps, |key| Some(renamed(key))),
+            Value::Nil if is_listing => Value::text(&self.keys.prefix),
+            prefix if is_listing => renamed(prefix),
+            value => value.clone(),
+        };
+        // A watch or a listing may report all keys, so those of others are dropped. A key that is not
+        // text is damaged, and is left for the checker.
+        let own_key = |key: &Value| match key.as_text() {
+            Some(text) => text.strip_prefix(&*self.keys.prefix).map(Value::text),
+            None => Some(key.clone()),
         };
         let sent = Operation { f: operation.f.clone(), key, value };
         match self.connection.send(endpoint, &sent, timeout).await {
@@ -223,14 +232,11 @@ impl KeyPrefixConnection {
                 };
                 Attempt::Done(rename_transaction_keys(&value, original_key))
             }
-            // A watch reports events for all keys, so drop the events for the keys of earlier test
-            // runs. A key that is not text is damaged, and is left for the checker.
             Attempt::Done(value) if &*operation.f == "watch" => {
-                let original_key = |key: &Value| match key.as_text() {
-                    Some(text) => text.strip_prefix(&*self.keys.prefix).map(Value::text),
-                    None => Some(key.clone()),
-                };
-                Attempt::Done(map_watch_event_keys(&value, original_key))
+                Attempt::Done(map_watch_event_keys(&value, own_key))
+            }
+            Attempt::Done(Value::List(keys)) if is_listing => {
+                Attempt::Done(Value::list(keys.iter().filter_map(own_key)))
             }
             attempt => attempt,
         }
