@@ -109,6 +109,60 @@ pub fn truncate_with_ellipsis(text: &str, max_chars: usize) -> String {
     }
 }
 
+/// Omits the middle of `text` if it has more than `max_chars` characters, and then states its length.
+///
+/// ```
+/// use rashomon_checker::internal::common::text::abbreviate;
+///
+/// assert_eq!(abbreviate("größer", 4), "gr…er (6 characters)");
+/// assert_eq!(abbreviate("größer", 6), "größer");
+/// ```
+pub fn abbreviate(text: &str, max_chars: usize) -> Cow<'_, str> {
+    match ends_of(text, max_chars) {
+        Some((head, tail)) => format!("{head}…{tail} ({} characters)", text.chars().count()).into(),
+        None => text.into(),
+    }
+}
+
+/// Returns the first and the last half of `max_chars` characters of `text`, if it has more.
+fn ends_of(text: &str, max_chars: usize) -> Option<(&str, &str)> {
+    if text.len() <= max_chars || text.chars().nth(max_chars).is_none() {
+        return None;
+    }
+    let (head_end, _) = text.char_indices().nth(max_chars / 2)?;
+    let (tail_start, _) = text.char_indices().nth_back((max_chars / 2).checked_sub(1)?)?;
+    Some((&text[..head_end], &text[tail_start..]))
+}
+
+/// The number of characters above which a message shortens a word, and a line.
+const MAX_WORD_CHARS: usize = 200;
+const MAX_LINE_CHARS: usize = 2_000;
+
+/// Shortens the words and lines of a message that quotes long keys or values. Doing so again changes nothing.
+///
+/// ```
+/// use rashomon_checker::internal::common::text::abbreviate_message;
+///
+/// let message = abbreviate_message(format!("key a{}z: stale", "x".repeat(5_000)));
+/// assert_eq!(message, format!("key a{0}…{1}z: stale", "x".repeat(39), "x".repeat(38)));
+/// assert_eq!(abbreviate_message("1 ".repeat(5_000)).chars().count(), 1_001);
+/// ```
+pub fn abbreviate_message(message: String) -> String {
+    if message.len() <= MAX_WORD_CHARS {
+        return message;
+    }
+    let shorten = |text: &str, limit: usize, kept: usize| {
+        let ends = ends_of(text, limit).and_then(|_| ends_of(text, kept));
+        ends.map_or_else(|| text.to_owned(), |(head, tail)| format!("{head}…{tail}"))
+    };
+    let shorten_line = |line: &str| {
+        let words: Vec<String> =
+            line.split(' ').map(|word| shorten(word, MAX_WORD_CHARS, SHOWN_MAX)).collect();
+        shorten(&words.join(" "), MAX_LINE_CHARS, MAX_LINE_CHARS / 2)
+    };
+    message.split('\n').map(shorten_line).collect::<Vec<_>>().join("\n")
+}
+
 /// Returns the longest prefix of `text` that has at most `max_bytes` bytes.
 ///
 /// ```

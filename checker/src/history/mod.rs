@@ -31,10 +31,29 @@ pub use key_shard::Share;
 pub use value::Value;
 
 /// Formats a key for a message. It is quoted and escaped if it contains characters that could
-/// garble the output, such as newlines or bidirectional controls.
+/// garble the output, such as newlines or bidirectional controls, and shortened if it is very long.
 pub(crate) fn key_name(key: &Value) -> String {
-    match key.as_text() {
+    let whole = match key.as_text() {
         Some(text) if !text.contains(crate::common::text::is_unsafe) => text.to_owned(),
         _ => key.to_string(),
+    };
+    let short = crate::common::text::abbreviate_message(whole.clone());
+    // Reports tell keys apart by their names.
+    if short == whole {
+        whole
+    } else {
+        format!("{short}#{:08x}", crc32fast::hash(whole.as_bytes()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn long_keys_that_differ_in_the_middle_have_different_short_names() {
+        let name = |middle| key_name(&Value::text(format!("{0}{middle}{0}", "x".repeat(500))));
+        assert_ne!(name(1), name(2));
+        assert!(name(1).len() < 100, "{}", name(1));
     }
 }

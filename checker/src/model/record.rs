@@ -3,8 +3,12 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::common::text::SHOWN_MAX;
+use crate::common::text::{SHOWN_MAX, abbreviate};
 use crate::history::operation::{OpId, Operation, Outcome, Place};
+use crate::history::value::Value;
+
+/// The number of characters of a value that a record keeps. Messages compare long collections.
+const MAX_RECORDED_CHARS: usize = 100_000;
 
 /// An operation in displayable form.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -50,8 +54,8 @@ impl OperationRecord {
             client: operation.client_name().map(str::to_owned),
             f: operation.f().to_owned(),
             key: operation.key().as_ref().map(crate::history::key_name),
-            input: operation.input().to_string(),
-            output: operation.output().to_string(),
+            input: recorded(&operation.input()),
+            output: recorded(&operation.output()),
             result_meaning: None,
             outcome: operation.outcome(),
             call: operation.call_place(),
@@ -70,14 +74,11 @@ impl OperationRecord {
     }
 }
 
+fn recorded(value: &Value) -> String {
+    abbreviate(&value.to_string(), MAX_RECORDED_CHARS).into_owned()
+}
+
 /// Abbreviates a long value by omitting its middle.
 pub(crate) fn abbreviate_value(text: &str) -> String {
-    let length = text.chars().count();
-    if length <= SHOWN_MAX {
-        return text.to_owned();
-    }
-    let end = SHOWN_MAX / 2;
-    let head: String = text.chars().take(end).collect();
-    let tail: String = text.chars().skip(length - end).collect();
-    format!("{head}…{tail} ({length} characters)")
+    abbreviate(text, SHOWN_MAX).into_owned()
 }

@@ -13,7 +13,7 @@ use super::finding::{Finding, FindingKind, Findings, VerdictKind};
 use super::guarantees::{self, LINEARIZABLE, Row, Status};
 use super::input::subject::Subject;
 use super::outcomes::Outcomes;
-use crate::common::text::one_line;
+use crate::common::text::{abbreviate_message, one_line};
 use crate::engines::witness::Witness;
 use crate::history::operation::{History, Meaning};
 use crate::history::records::numbering::in_records;
@@ -309,6 +309,10 @@ impl Report {
     /// Recomputes the findings that derive from guarantees and outcomes, and then the verdict.
     pub(super) fn update_verdict(&mut self) {
         use FindingKind::{AlwaysFailed, Guarantee, NotExercised, Undecided};
+        let reasons = self.guarantees.iter_mut().filter_map(|row| row.why.as_mut());
+        for message in reasons.chain([&mut self.proof]) {
+            *message = abbreviate_message(mem::take(message));
+        }
         let is_derived = |it: &Finding| match it.kind {
             Guarantee | Undecided => {
                 self.guarantees.iter().any(|row| it.name.as_deref() == Some(&row.guarantee))

@@ -5,6 +5,7 @@ use std::fmt::{self, Display, Write};
 use std::path::Path;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use rashomon_checker::internal::common::text::printable;
 
 /// Escapes a value for HTML content or a quoted attribute.
 pub(crate) fn escape_html<T: Display>(value: T) -> HtmlEscaped<T> {
@@ -64,18 +65,16 @@ pub(crate) fn percent_encode(text: &str) -> impl Display {
 }
 
 /// Escapes text for XML content or a quoted attribute. XML cannot represent control characters, so
-/// they become Rust escapes.
+/// they become Rust escapes, as do bidirectional controls.
 pub(crate) fn escape_xml(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
-    for character in text.chars() {
+    for character in printable(text).chars() {
         match character {
             '&' => escaped += "&amp;",
             '<' => escaped += "&lt;",
             '>' => escaped += "&gt;",
             '"' => escaped += "&quot;",
-            '\n' | '\t' => escaped.push(character),
             '\u{FFFE}' | '\u{FFFF}' => escaped.push('\u{FFFD}'),
-            control if control.is_control() => escaped.extend(control.escape_default()),
             other => escaped.push(other),
         }
     }
@@ -159,6 +158,7 @@ mod tests {
         );
         assert_eq!(escape_html(1.5).to_string(), "1.5");
         assert_eq!(escape_html("a\u{202e}b\n\u{7}").to_string(), "a\u{fffd}b\n\u{fffd}");
+        assert_eq!(escape_xml("<\u{202e}\u{0}\n"), "&lt;\\u{202e}\\u{0}\n");
         assert_eq!(replace_unsafe_chars("<\u{202e}\u{2066}>"), "<\u{fffd}\u{fffd}>");
     }
 }

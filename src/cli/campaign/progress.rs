@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use indicatif::ProgressBar;
 use parking_lot::Mutex;
 use rashomon_campaign::internal::runner::Observer;
+use rashomon_checker::internal::common::text::one_line;
 use rashomon_harness::internal::text::figures::{count, many};
 use rashomon_harness::results::Results;
 use rashomon_report::internal::summary::campaign::{short, table};
@@ -45,7 +46,8 @@ impl Progress {
             false => format!("seeds {}..{}", plan.first, plan.last),
         };
         let runs = many(planned as usize, &format!("{} run", plan.manner.as_str()));
-        let place = directory.map(|path| format!(", in {}", path.display())).unwrap_or_default();
+        let place =
+            directory.map(|path| format!(", in {}", one_line(path.display()))).unwrap_or_default();
         status!("{runs}{part}, {seeds}{place}");
         let bar = progress_bar(planned, "{msg}\n{elapsed:>4} {wide_bar} {pos}/{len}, {eta}");
         bar.enable_steady_tick(Duration::from_millis(500));

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use rashomon_checker::VerdictKind;
+use rashomon_checker::internal::common::text::one_line;
 use rashomon_harness::internal::run_files::version::Versioned;
 use rashomon_harness::internal::text::text_file;
 use rashomon_report::internal::comparison::page::render;
@@ -49,7 +50,7 @@ impl Formats<'_> {
                 .and_then(|()| text_file::replace(&page, render(&comparison, place)));
             match saved {
                 Ok(()) if look.detail == Detail::Quiet => {}
-                Ok(()) => text += look.labelled_command("report", &page.display().to_string()),
+                Ok(()) => text += look.labelled_command("report", &one_line(page.display())),
                 Err(error) => {
                     print_stderr!("error: cannot write the report to {}: {error}", place.display());
                     exit = exit.worst(Exit::Infrastructure);

@@ -9,7 +9,7 @@ use clap::Args;
 use rashomon_campaign::internal::runner::page::{APPLIED_ISSUES_FILE, render_page};
 use rashomon_campaign::internal::runner::reported::{applied_issues, common_directory};
 use rashomon_campaign::internal::runner::stored::Stored;
-use rashomon_checker::internal::common::text::quote_path;
+use rashomon_checker::internal::common::text::{one_line, quote_path};
 use rashomon_report::internal::summary::SummaryView;
 use rashomon_report::internal::summary::page::Stage;
 use rashomon_search::campaign::earlier_runs::EarlierRuns;
@@ -236,7 +236,7 @@ pub(super) fn page_of(directory: &Path) -> anyhow::Result<Option<MergedPage>> {
     let place = common_directory(&paths).to_owned();
     let applied = place.join(APPLIED_ISSUES_FILE);
     if applied.exists() {
-        print_stderr!("note: applying the known issues in {}", applied.display());
+        print_stderr!("note: applying the known issues in {}", one_line(applied.display()));
     }
     let (stored, mut summary) = Stored::read_all(merged, &paths, applied_issues(&place)?)?;
     if summary.verdict == Ending::Violation

@@ -8,6 +8,7 @@ use clap::Args;
 use crate::cli::print_error;
 use crate::exit::Exit;
 use crate::serve::{server, site};
+use rashomon_checker::internal::common::text::one_line;
 
 /// Browse runs and campaigns in a web browser, served on localhost
 #[derive(Debug, Args)]
@@ -27,7 +28,7 @@ pub(crate) fn run(ServeArguments { directory, port, site }: &ServeArguments) -> 
     let Some(to) = site else { return listen(directory, "127.0.0.1", *port) };
     run_if_directory_exists(directory, || {
         let runs = site::write(directory, to)?;
-        print_stderr!("{runs} runs in {}", to.join("index.html").display());
+        print_stderr!("{runs} runs in {}", one_line(to.join("index.html").display()));
         Ok(())
     })
 }

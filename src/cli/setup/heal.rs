@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use rashomon_checker::internal::common::text::one_line;
 use rashomon_harness::internal::directory::run_dir::runs_needing_cleanup;
 use rashomon_harness::internal::run_files::redaction::credentials;
 use rashomon_harness::run::run_dir::RunDir;
@@ -31,7 +32,7 @@ pub(crate) fn run(arguments: &HealArguments) -> Exit {
         let doctors = clean_up_doctor_leftovers(|text| print(text));
         let (exit, any_cleaned) = (runs.0.worst(doctors.0), runs.1 || doctors.1);
         if !any_cleaned && exit == Exit::Valid {
-            print(format!("nothing to clean up in {}\n", arguments.out.display()));
+            print(format!("nothing to clean up in {}\n", one_line(arguments.out.display())));
         }
         return exit;
     };

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use anyhow::anyhow;
 use clap::Args;
 use parking_lot::Mutex;
+use rashomon_checker::internal::common::text::one_line;
 use rashomon_harness::internal::directory::store_name::as_given;
 use rashomon_harness::internal::notes::note::NoteKind;
 use rashomon_harness::internal::run::live::Tally;
@@ -184,7 +185,7 @@ pub(crate) async fn run_and_save(
         Err(error) => {
             print_error(
                 &error,
-                Some(&format!("the run's files are in {}", directory.path().display())),
+                Some(&format!("the run's files are in {}", one_line(directory.path().display()))),
             );
             return (None, if error.is_bug(plan) { Exit::Bug } else { Exit::Infrastructure });
         }

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressStyle};
 use parking_lot::Mutex;
+use rashomon_checker::internal::common::text::one_line;
 use rashomon_harness::internal::run::live::{Tally, Watcher};
 use rashomon_harness::internal::text::figures::many;
 use rashomon_harness::internal::workload::commands::Commands;
@@ -86,7 +87,7 @@ impl Progress {
         if let Some(mixture) = plan.faults.mixture() {
             status!("fault mix: {mixture}");
         }
-        status!("run in {}", directory.path().display());
+        status!("run in {}", one_line(directory.path().display()));
         let bar = progress_bar(0, "{spinner} {elapsed:>4} {msg}");
         let ticker = tokio::spawn(show_operation_counts(bar.clone(), tally));
         Progress { bar, ticker, time_limit: plan.time_limit() }
@@ -116,7 +117,7 @@ pub(crate) struct RunCounter {
 impl RunCounter {
     /// Starts the display of `planned` runs, which are saved in `directory`.
     pub(crate) fn begin(planned: u64, directory: &Path) -> Self {
-        status!("{}, in {}", many(planned as usize, "live run"), directory.display());
+        status!("{}, in {}", many(planned as usize, "live run"), one_line(directory.display()));
         let bar = match crate::cli::verbosity() {
             Detail::Verbose => ProgressBar::hidden(),
             _ => progress_bar(planned, "{elapsed:>4} {wide_bar} {pos}/{len}, running {msg}"),

@@ -16,7 +16,7 @@ use anyhow::anyhow;
 use clap::{Arg, Args};
 use rashomon_campaign::internal::options::parse_seeds;
 use rashomon_campaign::internal::output::OutputKind;
-use rashomon_checker::internal::common::text::quote;
+use rashomon_checker::internal::common::text::{one_line, quote};
 use rashomon_harness::internal::judge::signature::Signature;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_report::internal::document::look::Detail;
@@ -339,7 +339,7 @@ pub(super) fn save_run(run: &mut CheckedRun, out: Option<&Path>, is_new: bool) -
         return fail(Exit::Bug, &error);
     }
     let saved = run.write(out).map_err(anyhow::Error::from).and_then(|directory| {
-        print_stderr!("run in {}", directory.path().display());
+        print_stderr!("run in {}", one_line(directory.path().display()));
         if is_new {
             run.judged.results.reproduce =
                 scenario_command(&directory.path().join("scenario.toml"));

@@ -82,6 +82,58 @@ fn a_newline_in_the_name_of_a_store_starts_no_row_of_a_comparison() {
 }
 
 #[test]
+fn a_newline_in_the_output_directory_starts_no_line() {
+    let dir = TestDir::new();
+    for line in [
+        "test --sim --store single --time-limit 1s --out OUT",
+        "campaign --sim --store single --seeds 1..2 --time-limit 1s --out OUT/campaign",
+        "sim --store single --seeds 1..2 --time-limit 1s --out OUT",
+        "compare single --sim --time-limit 1s --out OUT",
+        "merge OUT/campaign",
+        "report OUT/campaign",
+        "runs --out OUT",
+        "serve OUT --site site",
+        "heal --out OUT",
+    ] {
+        let line = line.replace("OUT", "a\nFORGED");
+        let run = dir.rashomon(&line.split(' ').collect::<Vec<_>>());
+        let output = format!("{}\n{}", run.stdout, run.stderr);
+        assert!(matches!(run.code(), Some(0 | 3)), "{line}: {output}");
+        assert!(output.lines().all(|line| !line.trim_start().starts_with("FORGED")), "{output}");
+    }
+}
+
+#[test]
+fn long_keys_nodes_and_values_are_shortened_in_every_kind_of_check() {
+    let long = "x".repeat(5_000);
+    let operations = [
+        (
+            "-m register --guarantees all",
+            r#""f":"write","value":"L1""#,
+            r#""f":"read","output":"L2""#,
+        ),
+        ("-m total-queue", r#""f":"enqueue","value":"L1""#, r#""f":"dequeue","output":"L2""#),
+        ("-m set-full", r#""f":"add","value":"L1""#, r#""f":"read","output":["L2","L3"]"#),
+        (
+            "-m rw-register",
+            r#""f":"txn","value":[["w","L","L1"]]"#,
+            r#""f":"txn","value":[["r","L",null]],"output":[["r","L","L2"]]"#,
+        ),
+    ];
+    let dir = TestDir::new();
+    for (options, update, read) in operations {
+        let key = if options.contains("rw-") { "" } else { r#""key":"L","# };
+        let record = |fields: &str, time: u32| {
+            let times = format!(r#""call":{time},"return":{}"#, time + 1);
+            format!("{{\"process\":0,\"node\":\"L\",{key}{fields},{times}}}\n").replace('L', &long)
+        };
+        dir.write("h.jsonl", record(update, 1) + &record(read, 3));
+        let output = output_of(&dir, &format!("check h.jsonl {options}"), 1);
+        assert!(!output.contains(&long[..500]), "{options}: {} bytes", output.len());
+    }
+}
+
+#[test]
 fn an_endless_file_of_nodes_is_refused() {
     let line = "maelstrom test -w echo --bin /bin/true --nodes-file /dev/zero";
     assert!(output_of(&TestDir::new(), line, 2).contains("exceeds the limit"));

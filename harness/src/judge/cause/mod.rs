@@ -36,6 +36,7 @@ mod tests;
 
 use rashomon_checker::History;
 use rashomon_checker::consistency::Guarantee;
+use rashomon_checker::internal::common::text::abbreviate_message;
 use rashomon_checker::internal::verdict::counterexample::Counterexample;
 use rashomon_checker::internal::verdict::guarantees::{self, LINEARIZABLE, Row};
 
@@ -104,7 +105,8 @@ impl Cause {
 
 impl Statement {
     fn new<'n>(text: String, nodes: impl IntoIterator<Item = &'n str>) -> Self {
-        Statement { text, nodes: nodes.into_iter().map(str::to_owned).collect() }
+        let nodes = nodes.into_iter().map(str::to_owned).collect();
+        Statement { text: abbreviate_message(text), nodes }
     }
 }
 
