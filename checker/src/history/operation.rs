@@ -395,7 +395,9 @@ impl<'a> Operation<'a> {
 
     /// Returns whether this is a compare-and-set that found another value, and so only read.
     pub fn is_mismatch(self) -> bool {
-        self.f() == "cas" && self.outcome() == Outcome::Ok && self.output() == Value::Bool(false)
+        self.history.values.atom(self.output_id()) == Some(&Value::Bool(false))
+            && self.outcome() == Outcome::Ok
+            && self.f() == "cas"
     }
 
     /// Returns the position of the invocation in the history's real-time order.

@@ -1,6 +1,7 @@
 //! Decodes, checks and verifies each key of a key-value history in one go, while its values are in the
 //! processor's cache. Only the keys that this does not prove linearizable stay in memory.
 
+use super::WholeOrder;
 use crate::common::stopwatch::Stopwatch;
 use crate::common::threads;
 use crate::engines::witness;
@@ -15,7 +16,8 @@ use crate::verifier::Accepted;
 /// The objects that are already proved linearizable.
 #[derive(Default)]
 pub(super) struct Proved {
-    /// The order of each, with its [linearization points](crate::engines::witness::Witness::points).
+    /// The order of each, with its [linearization points](crate::engines::witness::Witness::points), or nothing
+    /// if the whole order is omitted.
     pub(super) orders: Vec<Vec<(OpId, u32)>>,
     pub(super) accepted: Option<Accepted>,
 }
@@ -26,6 +28,7 @@ pub(super) fn prove(
     keys: &[CallsOfKey<RecordedOperation>],
     budget: &Budget,
     stopwatch: &Stopwatch,
+    whole_order: WholeOrder,
 ) -> Result<(Proved, Vec<Part<Kv>>), CertificateError> {
     let is_timed = stopwatch.total().is_some();
     let results = threads::map(keys, |key| {
@@ -37,7 +40,8 @@ pub(super) fn prove(
         let Some(Outcome::Linearizable(order)) = decided else { return Err(Box::new(part)) };
         let stopwatch = Stopwatch::new(is_timed);
         let accepted = stopwatch.time(|| witness::verify_part(history, &part, &order));
-        Ok((witness::points_of(calls, &order), accepted, stopwatch.total()))
+        let needed = if whole_order == WholeOrder::Needed { &order[..] } else { &[] };
+        Ok((witness::points_of(calls, needed), accepted, stopwatch.total()))
     });
     let mut proved = Proved::default();
     let mut others = Vec::new();

@@ -107,7 +107,8 @@ pub(crate) fn examine_timed(
         {
             let keys = kv::recorded_keys(history)?;
             let (proved, others) =
-                easy_keys::prove(history, &keys, &check.budget, stopwatch).map_err(rejected)?;
+                easy_keys::prove(history, &keys, &check.budget, stopwatch, order)
+                    .map_err(rejected)?;
             drop(keys);
             check.proved = proved;
             check.visit(others)

@@ -51,13 +51,14 @@ impl ValueTypes {
         if let Some(items) = values.items(id) {
             let is_step = |item: &ValueId| {
                 let f = values.items(*item).and_then(|step| step.first());
-                let f = f.and_then(|f| values.atom(*f)).and_then(Value::as_text);
+                let f = f.and_then(|f| values.text(*f));
                 f.is_some_and(|f| matches!(f, "read" | "write" | "r" | "w" | "expect"))
             };
             let are_steps = !items.is_empty() && items.iter().all(is_step);
             return if are_steps { ValueTypes::READS_AND_WRITES } else { ValueTypes::LIST };
         }
         match values.atom(id) {
+            None if values.text_length(id).is_some() => ValueTypes::OTHER_SCALAR,
             None | Some(Value::Int(_)) => ValueTypes::INTEGER,
             Some(Value::Map(_)) => ValueTypes::MAP,
             Some(_) => ValueTypes::OTHER_SCALAR,
@@ -315,8 +316,7 @@ impl Model {
             "txn" => {
                 let steps = history.values().items(operation.output_id()).unwrap_or_default();
                 steps.iter().any(|step| match history.values().items(*step) {
-                    Some(&[f, _, value]) => match history.values().atom(f).and_then(Value::as_text)
-                    {
+                    Some(&[f, _, value]) => match history.values().text(f) {
                         Some("read" | "r") => is_observation(value),
                         name => name == Some("expect"),
                     },

@@ -453,27 +453,36 @@ fn calls_by_key<O>(
     history: &History,
     mut decode: impl FnMut(Operation<'_>) -> Result<Option<O>, ModelError>,
 ) -> Result<Vec<CallsOfKey<O>>, ModelError> {
-    let mut numbers: FxHashMap<Option<ValueId>, usize> = FxHashMap::default();
-    let mut keys: Vec<CallsOfKey<O>> = Vec::new();
-    // Cache the last key, which avoids all hash lookups in single-key histories.
-    let mut last: Option<(Option<ValueId>, usize)> = None;
-    for operation in history.operations() {
-        let key = operation.key_id();
-        let number = match last {
-            Some((last, number)) if last == key => number,
-            _ => *numbers.entry(key).or_insert(keys.len()),
-        };
-        last = Some((key, number));
-        if number == keys.len() {
-            let key = key.map(|key| history.values().get(key));
-            keys.push(CallsOfKey { key, calls: Vec::new(), failed: Vec::new() });
-        }
+    let (numbers, sizes) = number_keys(history);
+    let empty = |(key, size): (Option<ValueId>, usize)| CallsOfKey {
+        key: key.map(|key| history.values().get(key)),
+        calls: Vec::with_capacity(size),
+        failed: Vec::new(),
+    };
+    let mut keys: Vec<CallsOfKey<O>> = sizes.into_iter().map(empty).collect();
+    for (operation, number) in history.operations().zip(numbers) {
         if let Some(decoded) = decode(operation)? {
-            keys[number].push(operation, decoded);
+            keys[number as usize].push(operation, decoded);
         }
     }
     keys.iter_mut().for_each(CallsOfKey::sort_by_invocation);
     Ok(keys)
+}
+
+/// Returns the number of each operation's key, and each key with the count of its operations.
+fn number_keys(history: &History) -> (Vec<u32>, Vec<(Option<ValueId>, usize)>) {
+    let mut known: FxHashMap<Option<ValueId>, u32> = FxHashMap::default();
+    let mut keys = Vec::new();
+    let number_of = |operation: Operation<'_>| {
+        let key = operation.key_id();
+        let number = *known.entry(key).or_insert_with(|| {
+            keys.push((key, 0));
+            keys.len() as u32 - 1
+        });
+        keys[number as usize].1 += 1;
+        number
+    };
+    (history.operations().map(number_of).collect(), keys)
 }
 
 /// Splits `history` as [`calls_by_key`] does, into sub-histories with the same specification.

@@ -8,6 +8,7 @@ use std::fmt::Write;
 
 use serde::{Deserialize, Serialize};
 
+use crate::common::text::abbreviate_message;
 use crate::explain::Explanation;
 use crate::history::operation::{History, OpId, Operation, Outcome};
 use crate::history::value::Value;
@@ -68,7 +69,8 @@ pub struct OperationLine {
     pub key: Option<String>,
     /// The function name, such as `read`.
     pub f: String,
-    /// The function with its argument and result, such as `write 5`, `read -> 3` or `cas 1 -> 2`.
+    /// The function with its argument and result, such as `write 5`, `read -> 3` or `cas 1 -> 2`. A very
+    /// long one is shortened.
     pub label: String,
     /// The node that responded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -119,7 +121,7 @@ impl OperationLine {
             client: operation.client_name().map(str::to_owned),
             key: operation.key().as_ref().map(crate::history::key_name),
             f: operation.f().to_owned(),
-            label,
+            label: abbreviate_message(label),
             node: operation.answered_by().map(str::to_owned),
             outcome,
             from_ns: operation.call_time(),
@@ -151,11 +153,11 @@ fn transaction_label(history: &History, operation: Operation<'_>) -> String {
             push_value(&mut label, history, *step);
             continue;
         };
-        let Some(f) = values.atom(f).and_then(Value::as_text) else { continue };
+        let Some(f) = values.text(f) else { continue };
         label.extend([if label.is_empty() { "" } else { ", " }, f, " "]);
-        match values.atom(key) {
-            Some(key) => label += &crate::history::key_name(key),
-            None => push_value(&mut label, history, key),
+        match values.items(key) {
+            Some(_) => push_value(&mut label, history, key),
+            None => label += &crate::history::key_name(&values.get(key)),
         }
         let is_result = f == "r" && succeeded;
         if is_result || value != ValueId::NIL {

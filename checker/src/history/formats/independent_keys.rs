@@ -120,7 +120,7 @@ fn extract_error(row: &mut EventRow, arguments: &mut PendingByClient, tables: &I
         }
         EventType::Fail | EventType::Info => {
             let argument = arguments.remove(&client);
-            let is_text = tables.values.atom(row.value).is_some_and(|it| it.as_text().is_some());
+            let is_text = tables.values.text(row.value).is_some();
             if is_text && argument != Some(row.value) && row.error == ValueId::NIL {
                 row.error = std::mem::replace(&mut row.value, ValueId::NIL);
             }

@@ -74,9 +74,12 @@ fn read_block(chunk: &StreamChunk, block: &FileBlock) -> Result<EventBatch, Pars
     let mut scratch = ParserBuffers::new();
     let mut fast_parser = FastLineParser::new();
     let mut number = block.line.saturating_add(chunk.line - 1);
+    // The general parser reports invalid text.
+    let text = str::from_utf8(bytes).unwrap_or_default();
     let mut start = 0;
     while start < bytes.len() {
-        if let Some(length) = fast_parser.try_parse_line(&bytes[start..], number, &mut batch) {
+        let lines = text.get(start..).unwrap_or_default();
+        if let Some(length) = fast_parser.try_parse_line(lines, number, &mut batch) {
             number = number.saturating_add(1);
             start += length;
             continue;
@@ -235,7 +238,8 @@ mod tests {
                 (EventBatch::with_capacity(0), EventBatch::with_capacity(0));
             let mut rest = &lines.concat()[..];
             for (number, line) in (1..).zip(&lines) {
-                if let Some(length) = fast_parser.try_parse_line(rest, number, &mut fast) {
+                let text = rest.utf8_chunks().next().map_or("", |chunk| chunk.valid());
+                if let Some(length) = fast_parser.try_parse_line(text, number, &mut fast) {
                     let shown = String::from_utf8_lossy(line);
                     assert_eq!(length, line.len(), "{shown}");
                     let read =

@@ -17,7 +17,7 @@ use crate::history::parsing::syntax::MAX_ITEMS;
 use crate::history::rows::batch::{EventBatch, EventRow, InternTables, InternedProcess};
 use crate::history::rows::event_builder::lowercase_built_in_name;
 use crate::history::value::Value;
-use crate::history::value::intern::{NameId, ValueId};
+use crate::history::value::intern::{NameId, ValueId, ValueTable};
 
 /// The event field whose value comes next in a JSON line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,8 +49,6 @@ struct FieldNamePrefix {
     /// Bit flags for detecting a field that occurs twice in a line: one bit per known field, and
     /// one for the opening brace.
     bits: u16,
-    /// Index of the field prefix that followed this one in the previous line. It is tried first.
-    next: usize,
 }
 
 /// Bit flag for a field prefix that starts a line, and so includes the opening brace.
@@ -66,14 +64,7 @@ impl FieldNamePrefix {
             if is_end { (LineField::End, 0) } else { FieldNamePrefix::parse_field_name(after)? };
         let text = &rest[..rest.len() - after.len()];
         let mask = u128::MAX >> (8 * 16_usize.saturating_sub(text.len()));
-        Some(FieldNamePrefix {
-            head: first_16_bytes(text),
-            mask,
-            text: text.into(),
-            slot,
-            bits,
-            next: 0,
-        })
+        Some(FieldNamePrefix { head: first_16_bytes(text), mask, text: text.into(), slot, bits })
     }
 
     /// Consumes a brace or comma followed by a field name and its colon.
@@ -118,25 +109,25 @@ impl FieldNamePrefix {
     }
 }
 
-/// Direct-mapped cache from strings of at most 14 bytes to their parsed values. Each string is
-/// packed into a `u128` with its quotes.
+/// Cache from all strings seen in one field to their parsed values.
 #[derive(Debug)]
-struct RecentStrings<T> {
+struct StringCache<T> {
+    /// A direct-mapped cache of the strings that fit in a `u128` with their quotes.
     recent: [Option<(u128, T)>; 64],
+    all: FxHashMap<Box<[u8]>, T>,
 }
 
-impl<T: Copy> RecentStrings<T> {
+impl<T: Copy> StringCache<T> {
     fn new() -> Self {
-        RecentStrings { recent: [None; 64] }
+        StringCache { recent: [None; 64], all: FxHashMap::default() }
     }
 
-    /// Consumes a quoted string and returns its cached value. On a cache miss, `consume` must do
-    /// so, and must reject a string with escapes.
-    #[inline]
+    /// Consumes a short quoted string and returns its cached value, calling `new` on a cache miss.
+    #[inline(always)]
     fn consume_string(
         &mut self,
         rest: &mut &[u8],
-        consume: impl FnOnce(&mut &[u8]) -> Option<T>,
+        mut new: impl FnMut(&[u8]) -> Option<T>,
     ) -> Option<T> {
         const ONE_IN_EACH_BYTE: u128 = u128::MAX / 0xff;
         let head = first_16_bytes(rest);
@@ -153,49 +144,28 @@ impl<T: Copy> RecentStrings<T> {
             *rest = &rest[quotes.trailing_zeros() as usize / 8 + 1..];
             return Some(parsed);
         }
-        let parsed = consume(rest)?;
+        let parsed;
+        (parsed, *rest) = self.look_up(rest, &mut new)?;
         if quotes != 0 {
             self.recent[position] = Some((quoted, parsed));
         }
         Some(parsed)
     }
-}
 
-/// Cache from all strings seen in one field to their parsed values.
-#[derive(Debug)]
-struct StringCache<T> {
-    recent: RecentStrings<T>,
-    all: FxHashMap<Box<[u8]>, T>,
-}
-
-impl<T: Copy> StringCache<T> {
-    fn new() -> Self {
-        StringCache { recent: RecentStrings::new(), all: FxHashMap::default() }
-    }
-
-    /// Consumes a short quoted string and returns its cached value, calling `new` on a cache miss.
-    #[inline]
-    fn consume_string(
+    /// Returns the value of the string at the start of `rest`, and what follows it.
+    #[inline(never)]
+    fn look_up<'a>(
         &mut self,
-        rest: &mut &[u8],
-        mut new: impl FnMut(&[u8]) -> Option<T>,
-    ) -> Option<T> {
-        let all = &mut self.all;
-        self.recent
-            .consume_string(rest, |rest| Self::look_up(all, consume_short_string(rest)?, &mut new))
-    }
-
-    fn look_up(
-        all: &mut FxHashMap<Box<[u8]>, T>,
-        word: &[u8],
+        mut rest: &'a [u8],
         new: &mut dyn FnMut(&[u8]) -> Option<T>,
-    ) -> Option<T> {
-        if let Some(known) = all.get(word) {
-            return Some(*known);
+    ) -> Option<(T, &'a [u8])> {
+        let word = consume_short_string(&mut rest)?;
+        if let Some(known) = self.all.get(word) {
+            return Some((*known, rest));
         }
         let parsed = new(word)?;
-        all.insert(word.into(), parsed);
-        Some(parsed)
+        self.all.insert(word.into(), parsed);
+        Some((parsed, rest))
     }
 }
 
@@ -203,12 +173,13 @@ impl<T: Copy> StringCache<T> {
 #[derive(Debug)]
 pub(crate) struct FastLineParser {
     prefixes: Vec<FieldNamePrefix>,
-    /// Index of the field prefix that started the previous line.
-    first: usize,
+    /// For each field prefix, the index of the one that last followed it. The last is for the start of a line.
+    successors: [usize; MAX_PREFIXES + 1],
     kinds: StringCache<EventType>,
     functions: StringCache<NameId>,
     nodes: StringCache<NameId>,
-    texts: RecentStrings<ValueId>,
+    /// The items of the unfinished list at each depth.
+    items: [Vec<ValueId>; MAX_LIST_DEPTH],
 }
 
 /// Maximum length of a string that the fast parser accepts, unless it is a key, value or error.
@@ -224,11 +195,11 @@ impl FastLineParser {
     pub(crate) fn new() -> Self {
         FastLineParser {
             prefixes: Vec::new(),
-            first: 0,
+            successors: [0; MAX_PREFIXES + 1],
             kinds: StringCache::new(),
             functions: StringCache::new(),
             nodes: StringCache::new(),
-            texts: RecentStrings::new(),
+            items: Default::default(),
         }
     }
 
@@ -237,23 +208,22 @@ impl FastLineParser {
     #[inline]
     pub(crate) fn try_parse_line(
         &mut self,
-        lines: &[u8],
+        lines: &str,
         number: u32,
         batch: &mut EventBatch,
     ) -> Option<usize> {
-        let (rest, tables) = (&mut { lines }, &mut batch.tables);
+        let (rest, tables) = (&mut lines.as_bytes(), &mut batch.tables);
         let (mut index, mut time, mut client) = (None, None, None);
         let (mut type_, mut f, mut node) = (None, None, None);
         let [mut key, mut value, mut error] = [ValueId::NIL; 3];
         let mut unreported = Vec::new();
-        let mut at = self.consume_prefix(rest, self.first)?;
-        self.first = at;
+        let mut at = self.consume_prefix(rest, MAX_PREFIXES)?;
         let mut seen = self.prefixes[at].bits;
         if seen & LINE_START == 0 {
             return None;
         }
         loop {
-            let FieldNamePrefix { slot, next, .. } = self.prefixes[at];
+            let slot = self.prefixes[at].slot;
             if slot == LineField::End {
                 break;
             }
@@ -269,25 +239,27 @@ impl FastLineParser {
                             .consume_string(rest, |it| Some(intern_function_name(it, tables)))?,
                     );
                 }
-                LineField::Key => key = self.consume_value(rest, tables, 0)?,
-                LineField::Value => value = self.consume_value(rest, tables, 0)?,
+                LineField::Key => key = self.consume_value(lines, rest, &mut tables.values, 0)?,
+                LineField::Value => {
+                    value = self.consume_value(lines, rest, &mut tables.values, 0)?;
+                }
                 LineField::Node => {
                     node = Some(self.nodes.consume_string(rest, |it| {
                         Some(tables.names.intern(&to_shared_str(it)))
                     })?);
                 }
-                LineField::Error => error = self.consume_value(rest, tables, 0)?,
+                LineField::Error => {
+                    error = self.consume_value(lines, rest, &mut tables.values, 0)?;
+                }
                 LineField::Other(_) | LineField::End => {
                     let start = *rest;
-                    skip_scalar(rest)?;
+                    *rest = after_scalar(start)?;
                     if slot == LineField::Other(false) && !start.starts_with(b"null") {
                         unreported.push((at, &start[..start.len() - rest.len()]));
                     }
                 }
             }
-            let following = self.consume_prefix(rest, next)?;
-            self.prefixes[at].next = following;
-            at = following;
+            at = self.consume_prefix(rest, at)?;
             if seen & self.prefixes[at].bits != 0 {
                 return None;
             }
@@ -313,19 +285,20 @@ impl FastLineParser {
         Some(lines.len() - rest.len())
     }
 
-    /// Consumes a field prefix, such as `, "time":`, and returns its index in the cache. The index
-    /// `guess` is tried first.
+    /// Consumes a field prefix, such as `, "time":`, and returns its index in the cache. The one that
+    /// last followed the prefix `previous` is tried first.
     #[inline(always)]
-    fn consume_prefix(&mut self, rest: &mut &[u8], guess: usize) -> Option<usize> {
-        let is_hit = self
-            .prefixes
-            .get(guess)
-            .is_some_and(|label| label.is_prefix_of(rest, first_16_bytes(rest)));
-        let at = if is_hit { guess } else { self.find_prefix(rest)? };
+    fn consume_prefix(&mut self, rest: &mut &[u8], previous: usize) -> Option<usize> {
+        let mut at = self.successors[previous];
+        if !self.prefixes.get(at).is_some_and(|it| it.is_prefix_of(rest, first_16_bytes(rest))) {
+            at = self.find_prefix(rest)?;
+            self.successors[previous] = at;
+        }
         *rest = &rest[self.prefixes[at].text.len()..];
         Some(at)
     }
 
+    #[inline(never)]
     fn find_prefix(&mut self, rest: &[u8]) -> Option<usize> {
         let head = first_16_bytes(rest);
         let known = self.prefixes.iter().position(|label| label.is_prefix_of(rest, head));
@@ -336,52 +309,61 @@ impl FastLineParser {
         Some(self.prefixes.len() - 1)
     }
 
-    /// Consumes and interns a simple value.
+    /// Consumes and interns a simple value. `rest` is the end of `lines`.
     #[inline(always)]
     fn consume_value(
         &mut self,
+        lines: &str,
         rest: &mut &[u8],
-        tables: &mut InternTables,
+        values: &mut ValueTable,
         depth: usize,
     ) -> Option<ValueId> {
         match rest.first()? {
-            b'0'..=b'9' => Some(tables.values.intern_int(consume_integer(rest)? as i64)),
-            b'"' => self
-                .texts
-                .consume_string(rest, |rest| Some(tables.values.defer_text(consume_text(rest)?))),
+            b'0'..=b'9' => Some(values.intern_int(consume_integer(rest)? as i64)),
+            b'"' => {
+                let text = consume_text(lines, rest)?;
+                // Many lists have the same items.
+                Some(match depth {
+                    0 => values.intern_text(text),
+                    _ => values.intern_shared_text(text, || text.into()),
+                })
+            }
             b'n' => consume_literal(rest, b"null").map(|()| ValueId::NIL),
-            b't' => {
-                consume_literal(rest, b"true").map(|()| tables.values.intern(&Value::Bool(true)))
+            b't' => consume_literal(rest, b"true").map(|()| values.intern(&Value::Bool(true))),
+            b'f' => consume_literal(rest, b"false").map(|()| values.intern(&Value::Bool(false))),
+            b'[' if depth < MAX_LIST_DEPTH => {
+                let list;
+                (list, *rest) = self.parse_list(lines, &rest[1..], values, depth)?;
+                Some(list)
             }
-            b'f' => {
-                consume_literal(rest, b"false").map(|()| tables.values.intern(&Value::Bool(false)))
-            }
-            b'[' if depth < MAX_LIST_DEPTH => self.consume_list(rest, tables, depth),
             _ => None,
         }
     }
 
-    fn consume_list(
+    /// Returns the list whose items `rest` starts with, and what follows it.
+    #[inline(never)]
+    fn parse_list<'a>(
         &mut self,
-        rest: &mut &[u8],
-        tables: &mut InternTables,
+        lines: &str,
+        mut rest: &'a [u8],
+        values: &mut ValueTable,
         depth: usize,
-    ) -> Option<ValueId> {
-        consume_literal(rest, b"[")?;
-        let mut items = Vec::new();
-        if consume_literal(rest, b"]").is_none() {
+    ) -> Option<(ValueId, &'a [u8])> {
+        self.items[depth].clear();
+        if consume_literal(&mut rest, b"]").is_none() {
             loop {
-                items.push(self.consume_value(rest, tables, depth + 1)?);
-                let (after, left) = rest.split_first()?;
-                *rest = left;
+                let item = self.consume_value(lines, &mut rest, values, depth + 1)?;
+                self.items[depth].push(item);
+                let after;
+                (after, rest) = rest.split_first()?;
                 match after {
-                    b',' if items.len() < MAX_ITEMS => skip_space(rest),
+                    b',' if self.items[depth].len() < MAX_ITEMS => skip_space(&mut rest),
                     b']' => break,
                     _ => return None,
                 }
             }
         }
-        Some(tables.values.intern_items(items))
+        Some((values.intern_items(&self.items[depth]), rest))
     }
 }
 
@@ -407,8 +389,9 @@ fn zero_padded_bytes(bytes: &[u8]) -> u128 {
     bytes.iter().rev().fold(0, |head, byte| head << 8 | u128::from(*byte))
 }
 
-/// Skips the scalar value of an unknown field.
-fn skip_scalar(rest: &mut &[u8]) -> Option<()> {
+/// Returns what follows the scalar value of an unknown field.
+fn after_scalar(mut bytes: &[u8]) -> Option<&[u8]> {
+    let rest = &mut bytes;
     match rest.first()? {
         b'0'..=b'9' => consume_integer(rest).map(drop),
         b'"' => consume_short_string(rest).map(drop),
@@ -416,7 +399,8 @@ fn skip_scalar(rest: &mut &[u8]) -> Option<()> {
         b't' => consume_literal(rest, b"true"),
         b'f' => consume_literal(rest, b"false"),
         _ => None,
-    }
+    }?;
+    Some(bytes)
 }
 
 /// Skips the single space that some recorders put after colons and commas.
@@ -484,14 +468,25 @@ fn consume_short_string<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
     word.iter().all(|byte| matches!(byte, b' '..=b'~') && *byte != b'\\').then_some(word)
 }
 
-/// Consumes a quoted string of any length without escapes.
-fn consume_text<'a>(rest: &mut &'a [u8]) -> Option<&'a str> {
-    let inside = rest.strip_prefix(b"\"")?;
-    let (text, after) = inside.split_at(memchr::memchr2(b'"', b'\\', inside)?);
-    *rest = after.strip_prefix(b"\"")?;
-    // Without an early exit, the compiler vectorises this loop.
-    let has_control = text.iter().fold(false, |found, byte| found | (*byte < b' '));
-    str::from_utf8(text).ok().filter(|_| !has_control)
+/// Consumes a string of any length without escapes. `rest` is the end of `lines`, from the opening quote.
+#[inline(always)]
+fn consume_text<'a>(lines: &'a str, rest: &mut &[u8]) -> Option<&'a str> {
+    const ONE_IN_EACH_BYTE: u64 = u64::MAX / 0xff;
+    // Sets the top bit of the first byte of `word` that is below `limit`, and of none before it.
+    let below = |word: u64, limit: u64| word.wrapping_sub(ONE_IN_EACH_BYTE * limit) & !word;
+    let start = lines.len() - rest.len() + 1;
+    *rest = &rest[1..];
+    loop {
+        let word = first_16_bytes(rest) as u64;
+        let equal = |byte: u8| below(word ^ (ONE_IN_EACH_BYTE * u64::from(byte)), 1);
+        let special =
+            (below(word, b' '.into()) | equal(b'"') | equal(b'\\')) & (ONE_IN_EACH_BYTE << 7);
+        if special != 0 {
+            *rest = rest[special.trailing_zeros() as usize / 8..].strip_prefix(b"\"")?;
+            return Some(&lines[start..lines.len() - rest.len() - 1]);
+        }
+        *rest = &rest[8..];
+    }
 }
 
 fn parse_event_type(word: &[u8]) -> Option<EventType> {

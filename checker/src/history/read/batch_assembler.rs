@@ -264,7 +264,7 @@ impl<S: EventSink> BatchAssembler<S> {
         self.skipped.merge(skipped);
         self.unused.merge(unused);
         self.clients.extend(clients);
-        if self.is_empty && !tables.values.needs_merge() {
+        if self.is_empty {
             self.tables = tables;
         } else {
             self.tables.merge(tables, &mut rows);

@@ -26,11 +26,9 @@ const MIN_UNFLAGGED_OPERATIONS: usize = 3;
 
 /// Returns whether `value` is nil, or what Go writes for a field that was never set.
 pub(super) fn is_zero_value(value: ValueId, tables: &InternTables) -> bool {
-    match tables.values.atom(value) {
-        Some(Value::Text(text)) => text.is_empty(),
-        Some(atom) => matches!(atom, Value::Nil | Value::Bool(false)),
-        None => Some(value) == ValueId::from_inline_int(0),
-    }
+    matches!(tables.values.atom(value), Some(Value::Nil | Value::Bool(false)))
+        || tables.values.text_length(value) == Some(0)
+        || Some(value) == ValueId::from_inline_int(0)
 }
 
 /// The meaning of a recorded outcome.

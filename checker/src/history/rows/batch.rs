@@ -57,7 +57,7 @@ pub(crate) struct InternTables {
 
 impl InternTables {
     pub(crate) fn new() -> Self {
-        InternTables { names: NameTable::default(), values: ValueTable::new() }
+        InternTables { names: NameTable::default(), values: ValueTable::default() }
     }
 
     /// Converts `event` to its compact form, interning its names and values.
@@ -121,6 +121,9 @@ impl InternTables {
     }
 }
 
+/// The most values for which a new batch has room. A block of a file rarely has more.
+const MAX_RESERVED_VALUES: usize = 1_500;
+
 /// The events parsed from one part of a file.
 #[derive(Debug)]
 pub(crate) struct EventBatch {
@@ -151,7 +154,10 @@ impl EventBatch {
     pub(crate) fn with_capacity(rows: usize) -> Self {
         EventBatch {
             rows: Vec::with_capacity(rows),
-            tables: InternTables::new(),
+            tables: InternTables {
+                names: NameTable::default(),
+                values: ValueTable::with_capacity(rows.min(MAX_RESERVED_VALUES)),
+            },
             lacks_index: false,
             cut_off: None,
             clients: Vec::new(),

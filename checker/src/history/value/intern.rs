@@ -6,7 +6,7 @@
 //! many reads of a growing list share those items, and a model can inspect `[expected new]` without
 //! building a [`Value`].
 
-use std::hash::BuildHasher;
+use std::hash::{BuildHasher, Hash};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -50,21 +50,24 @@ impl ValueId {
 }
 
 /// An entry of a [`ValueTable`].
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug)]
 enum TableEntry {
+    /// A part of [`ValueTable::text`]. Most text occurs once or twice, and is not worth an allocation.
+    Text(Range<usize>),
+    /// Text that each [`Value`] shares, instead of copying it.
+    SharedText(Arc<str>),
+    /// A part of [`ValueTable::items`].
+    List(Range<usize>),
+    /// Any other value.
     Atom(Value),
-    List(Box<[ValueId]>),
-    /// A part of [`ValueTable::deferred_text`].
-    Deferred(Range<usize>),
 }
 
-impl TableEntry {
-    fn short_hash(&self) -> u32 {
-        match self {
-            TableEntry::Atom(Value::Text(text)) => FxBuildHasher.hash_one(text) as u32,
-            other => FxBuildHasher.hash_one(other) as u32,
-        }
-    }
+/// The length of the longest [`TableEntry::Text`]. It limits the bytes that each lookup copies.
+const MAX_COPIED_TEXT_BYTES: usize = 256;
+
+#[inline]
+fn short_hash(content: impl Hash) -> u32 {
+    FxBuildHasher.hash_one(content) as u32
 }
 
 /// Refers to an entry. It has the hash, so that lookups and growth rarely need the entry itself.
@@ -82,28 +85,33 @@ fn widen(hash: u32) -> u64 {
 /// Interning table for the values of a history.
 #[derive(Clone, Debug)]
 pub(crate) struct ValueTable {
-    data: Vec<TableEntry>,
+    entries: Vec<TableEntry>,
     slots: HashTable<Slot>,
-    deferred_text: String,
+    text: String,
+    items: Vec<ValueId>,
 }
 
 impl Default for ValueTable {
     fn default() -> Self {
-        ValueTable::new()
+        ValueTable::with_capacity(0)
     }
 }
 
 impl ValueTable {
-    pub(crate) fn new() -> Self {
-        let mut table =
-            ValueTable { data: Vec::new(), slots: HashTable::new(), deferred_text: String::new() };
-        table.insert(TableEntry::Atom(Value::Nil));
+    pub(crate) fn with_capacity(entries: usize) -> Self {
+        let mut table = ValueTable {
+            entries: Vec::with_capacity(entries),
+            slots: HashTable::with_capacity(entries),
+            text: String::new(),
+            items: Vec::new(),
+        };
+        table.intern_atom(Value::Nil);
         table
     }
 
     /// Returns the number of entries.
     pub(crate) fn len(&self) -> usize {
-        self.data.len()
+        self.entries.len()
     }
 
     /// Estimates the table's memory use in bytes: each entry with its hash, index slot and heap
@@ -111,114 +119,139 @@ impl ValueTable {
     pub(crate) fn heap_bytes(&self) -> usize {
         let index = 2 * size_of::<Slot>();
         let owned = |entry: &TableEntry| match entry {
+            TableEntry::Text(range) => range.len(),
+            TableEntry::SharedText(text) => text.len(),
+            TableEntry::List(range) => range.len() * size_of::<ValueId>(),
             TableEntry::Atom(value) => value.heap_bytes(),
-            TableEntry::List(items) => size_of_val(&**items),
-            TableEntry::Deferred(range) => range.len(),
         };
-        let entries = self.data.capacity() * (size_of::<TableEntry>() + index);
-        entries + self.data.iter().map(owned).sum::<usize>()
+        let entries = self.entries.capacity() * (size_of::<TableEntry>() + index);
+        entries + self.entries.iter().map(owned).sum::<usize>()
     }
 
     pub(crate) fn intern(&mut self, value: &Value) -> ValueId {
         match value {
             Value::Nil => ValueId::NIL,
             Value::Int(int) => self.intern_int(*int),
+            Value::Text(text) => self.intern_shared_text(text, || Arc::clone(text)),
             Value::List(items) => {
-                let items = items.iter().map(|item| self.intern(item)).collect();
-                self.insert(TableEntry::List(items))
+                let items: Vec<ValueId> = items.iter().map(|item| self.intern(item)).collect();
+                self.intern_items(&items)
             }
             atom => match with_canonical_numbers(atom) {
                 Value::Int(int) => self.intern_int(int),
-                atom => self.insert(TableEntry::Atom(atom)),
+                atom => self.intern_atom(atom),
             },
         }
     }
 
     #[inline]
     pub(crate) fn intern_int(&mut self, int: i64) -> ValueId {
-        ValueId::from_inline_int(int)
-            .unwrap_or_else(|| self.insert(TableEntry::Atom(Value::Int(int))))
+        ValueId::from_inline_int(int).unwrap_or_else(|| self.intern_atom(Value::Int(int)))
     }
 
-    /// Stores `text` under a new id, without interning it. The table must then be
-    /// [merged](Self::merge) into another before its ids are compared. Only that allocates a string, and
-    /// only for new text.
-    pub(crate) fn defer_text(&mut self, text: &str) -> ValueId {
-        let start = self.deferred_text.len();
-        self.deferred_text += text;
-        self.data.push(TableEntry::Deferred(start..self.deferred_text.len()));
-        ValueId(self.data.len() as u32 - 1)
+    /// Interns `text`. Unless it is long, it gets no allocation of its own, and each [`Self::get`] copies it.
+    #[inline]
+    pub(crate) fn intern_text(&mut self, text: &str) -> ValueId {
+        if text.len() > MAX_COPIED_TEXT_BYTES {
+            return self.intern_shared_text(text, || text.into());
+        }
+        self.intern_hashed_text(text, short_hash(text))
     }
 
-    /// Returns whether the table has [deferred text](Self::defer_text).
-    pub(crate) fn needs_merge(&self) -> bool {
-        self.slots.len() < self.data.len()
+    #[inline]
+    fn intern_hashed_text(&mut self, text: &str, hash: u32) -> ValueId {
+        self.find_text(text, hash).unwrap_or_else(|| {
+            let start = self.text.len();
+            self.text += text;
+            self.push(hash, TableEntry::Text(start..self.text.len()))
+        })
     }
 
-    fn intern_text(&mut self, text: &str, hash: u32) -> ValueId {
-        let is_equal = |entry: &TableEntry| matches!(entry, TableEntry::Atom(Value::Text(own)) if **own == *text);
-        self.look_up(hash, is_equal)
-            .unwrap_or_else(|| self.push(hash, TableEntry::Atom(Value::text(text))))
+    /// Interns `text`, so that [`Self::get`] shares it. `share` returns it in that form.
+    pub(crate) fn intern_shared_text(
+        &mut self,
+        text: &str,
+        share: impl FnOnce() -> Arc<str>,
+    ) -> ValueId {
+        let hash = short_hash(text);
+        let Some(id) = self.find_text(text, hash) else {
+            return self.push(hash, TableEntry::SharedText(share()));
+        };
+        if let entry @ TableEntry::Text(_) = &mut self.entries[id.0 as usize] {
+            *entry = TableEntry::SharedText(share());
+        }
+        id
     }
 
     /// Interns a list of already interned items.
-    pub(crate) fn intern_items(&mut self, items: Vec<ValueId>) -> ValueId {
-        self.insert(TableEntry::List(items.into()))
+    pub(crate) fn intern_items(&mut self, items: &[ValueId]) -> ValueId {
+        let hash = short_hash(items);
+        self.look_up(hash, |id| self.items(id) == Some(items)).unwrap_or_else(|| {
+            let start = self.items.len();
+            self.items.extend_from_slice(items);
+            self.push(hash, TableEntry::List(start..self.items.len()))
+        })
     }
 
-    fn insert(&mut self, entry: TableEntry) -> ValueId {
-        let hash = entry.short_hash();
-        self.look_up(hash, |own| *own == entry).unwrap_or_else(|| self.push(hash, entry))
+    fn intern_atom(&mut self, atom: Value) -> ValueId {
+        self.find_atom(&atom)
+            .unwrap_or_else(|| self.push(short_hash(&atom), TableEntry::Atom(atom)))
     }
 
-    fn look_up(&self, hash: u32, is_equal: impl Fn(&TableEntry) -> bool) -> Option<ValueId> {
-        let matches = |slot: &Slot| slot.hash == hash && is_equal(&self.data[slot.id.0 as usize]);
-        self.slots.find(widen(hash), matches).map(|slot| slot.id)
+    #[inline]
+    fn find_text(&self, text: &str, hash: u32) -> Option<ValueId> {
+        self.look_up(hash, |id| self.text(id) == Some(text))
     }
 
+    fn find_atom(&self, atom: &Value) -> Option<ValueId> {
+        self.look_up(short_hash(atom), |id| self.atom(id) == Some(atom))
+    }
+
+    #[inline]
+    fn look_up(&self, hash: u32, is_equal: impl Fn(ValueId) -> bool) -> Option<ValueId> {
+        let slot = self.slots.find(widen(hash), |slot| slot.hash == hash && is_equal(slot.id));
+        slot.map(|slot| slot.id)
+    }
+
+    #[inline]
     fn push(&mut self, hash: u32, entry: TableEntry) -> ValueId {
-        let id = ValueId(self.data.len() as u32);
+        let id = ValueId(self.entries.len() as u32);
         self.slots.insert_unique(widen(hash), Slot { hash, id }, |slot| widen(slot.hash));
-        self.data.push(entry);
+        self.entries.push(entry);
         id
     }
 
     /// Loads the texts of `ids` into the CPU's cache. A loop this short waits for many loads at once,
     /// which the loop that compares the texts cannot.
     pub(crate) fn preload(&self, ids: &[ValueId]) {
-        let ends = |id: &ValueId| match self.atom(*id)? {
-            Value::Text(text) => {
-                Some(Arc::strong_count(text) + usize::from(text.bytes().next_back()?))
-            }
-            _ => None,
-        };
-        std::hint::black_box(ids.iter().filter_map(ends).sum::<usize>());
+        std::hint::black_box(ids.iter().filter_map(|id| self.text_length(*id)).sum::<usize>());
+        let last_byte = |id: &ValueId| self.text(*id)?.bytes().next_back();
+        std::hint::black_box(ids.iter().filter_map(last_byte).fold(0, u8::wrapping_add));
     }
 
     /// Merges `other` into this table and returns the mapping from its ids to the new ones.
     pub(crate) fn merge(&mut self, other: ValueTable) -> IdTranslation {
+        let mut hashes = vec![0; other.len()];
+        other.slots.iter().for_each(|slot| hashes[slot.id.0 as usize] = slot.hash);
+        self.preload(&Vec::from_iter(
+            hashes.iter().filter_map(|hash| self.look_up(*hash, |_| true)),
+        ));
         let mut ids = IdTranslation { ids: Vec::with_capacity(other.len()) };
-        let texts = other.data.iter().filter_map(|entry| match entry {
-            TableEntry::Deferred(range) => Some(&other.deferred_text[range.clone()]),
-            _ => None,
-        });
-        let hashes: Vec<u32> = texts.map(|text| FxBuildHasher.hash_one(text) as u32).collect();
-        self.preload(
-            &hashes.iter().filter_map(|hash| self.look_up(*hash, |_| true)).collect::<Vec<_>>(),
-        );
-        let mut hashes = hashes.into_iter();
-        for entry in other.data {
+        let mut items = Vec::new();
+        for (entry, hash) in other.entries.into_iter().zip(hashes) {
             let id = match entry {
+                TableEntry::Text(range) => self.intern_hashed_text(&other.text[range], hash),
+                TableEntry::SharedText(text) => {
+                    self.intern_shared_text(&text, || Arc::clone(&text))
+                }
                 // A list's items are interned before the list itself, so their ids are already
                 // translated.
-                TableEntry::List(items) => {
-                    self.intern_items(items.iter().map(|item| ids.translate(*item)).collect())
+                TableEntry::List(range) => {
+                    items.clear();
+                    items.extend(other.items[range].iter().map(|item| ids.translate(*item)));
+                    self.intern_items(&items)
                 }
-                TableEntry::Deferred(range) => {
-                    let hash = hashes.next().expect("each deferred text has a hash");
-                    self.intern_text(&other.deferred_text[range], hash)
-                }
-                atom @ TableEntry::Atom(_) => self.insert(atom),
+                TableEntry::Atom(atom) => self.intern_atom(atom),
             };
             ids.ids.push(id);
         }
@@ -228,48 +261,74 @@ impl ValueTable {
     /// Returns the id of `value` without interning it. Returns `None` if the value is not in the
     /// table, unless it is a small integer, which needs no entry.
     pub(crate) fn find(&self, value: &Value) -> Option<ValueId> {
-        let entry = match value {
+        match value {
             Value::List(items) => {
-                TableEntry::List(items.iter().map(|item| self.find(item)).collect::<Option<_>>()?)
+                let items: Vec<_> =
+                    items.iter().map(|item| self.find(item)).collect::<Option<_>>()?;
+                self.look_up(short_hash(&items), |id| self.items(id) == Some(&items))
             }
-            Value::Int(int) => match ValueId::from_inline_int(*int) {
-                Some(id) => return Some(id),
-                None => TableEntry::Atom(Value::Int(*int)),
-            },
+            Value::Text(text) => self.find_text(text, short_hash(text)),
+            Value::Int(int) => ValueId::from_inline_int(*int).or_else(|| self.find_atom(value)),
             atom => match with_canonical_numbers(atom) {
-                int @ Value::Int(_) => return self.find(&int),
-                atom => TableEntry::Atom(atom),
+                int @ Value::Int(_) => self.find(&int),
+                atom => self.find_atom(&atom),
             },
-        };
-        self.look_up(entry.short_hash(), |own| *own == entry)
+        }
+    }
+
+    #[inline]
+    fn entry(&self, id: ValueId) -> Option<&TableEntry> {
+        self.entries.get(id.0 as usize)
     }
 
     /// Returns the value of `id`, or [`Value::Nil`] for [`ValueId::NOT_INTERNED`].
     pub(crate) fn get(&self, id: ValueId) -> Value {
-        if let Some(int) = id.inline_int() {
-            return Value::Int(int);
-        }
-        match self.data.get(id.0 as usize) {
+        match self.entry(id) {
+            Some(TableEntry::Text(range)) => Value::text(&self.text[range.clone()]),
+            Some(TableEntry::SharedText(text)) => Value::Text(Arc::clone(text)),
+            Some(TableEntry::List(range)) => {
+                Value::list(self.items[range.clone()].iter().map(|&item| self.get(item)))
+            }
             Some(TableEntry::Atom(value)) => value.clone(),
-            Some(TableEntry::List(items)) => Value::list(items.iter().map(|&item| self.get(item))),
-            Some(TableEntry::Deferred(range)) => Value::text(&self.deferred_text[range.clone()]),
-            None => Value::Nil,
+            None => id.inline_int().into(),
         }
     }
 
     /// Returns the item ids of a list, or `None` if `id` is not a list.
+    #[inline]
     pub(crate) fn items(&self, id: ValueId) -> Option<&[ValueId]> {
-        match self.data.get(id.0 as usize) {
-            Some(TableEntry::List(items)) => Some(items),
+        match self.entry(id)? {
+            TableEntry::List(range) => Some(&self.items[range.clone()]),
             _ => None,
         }
     }
 
-    /// Borrows the value of `id`. Returns `None` for lists and for small integers that are encoded
-    /// in the id.
+    /// Borrows the text of `id`, or returns `None` if it is not text.
+    #[inline]
+    pub(crate) fn text(&self, id: ValueId) -> Option<&str> {
+        match self.entry(id)? {
+            TableEntry::Text(range) => Some(&self.text[range.clone()]),
+            TableEntry::SharedText(text) => Some(text),
+            TableEntry::List(_) | TableEntry::Atom(_) => None,
+        }
+    }
+
+    /// Returns the length of the text of `id` without loading it, or `None` if it is not text.
+    #[inline]
+    pub(crate) fn text_length(&self, id: ValueId) -> Option<usize> {
+        match self.entry(id)? {
+            TableEntry::Text(range) => Some(range.len()),
+            TableEntry::SharedText(text) => Some(text.len()),
+            TableEntry::List(_) | TableEntry::Atom(_) => None,
+        }
+    }
+
+    /// Borrows the value of `id`. Returns `None` for text, for lists and for small integers that are
+    /// encoded in the id.
+    #[inline]
     pub(crate) fn atom(&self, id: ValueId) -> Option<&Value> {
-        match self.data.get(id.0 as usize) {
-            Some(TableEntry::Atom(value)) => Some(value),
+        match self.entry(id)? {
+            TableEntry::Atom(value) => Some(value),
             _ => None,
         }
     }
@@ -326,7 +385,7 @@ mod tests {
 
     #[test]
     fn equal_values_share_an_id_and_round_trip() {
-        let mut table = ValueTable::new();
+        let mut table = ValueTable::default();
         let pair = Value::list([Value::Int(0), Value::list([Value::from("x"), Value::Nil])]);
         let id = table.intern(&pair);
         assert_eq!(table.intern(&pair.clone()), id);
@@ -341,7 +400,7 @@ mod tests {
 
     #[test]
     fn integers_of_any_size_have_distinct_ids() {
-        let mut table = ValueTable::new();
+        let mut table = ValueTable::default();
         let edge = i64::from(u32::MAX - ValueId::ZERO);
         let ints = [0, 1, edge - 1, edge, edge + 1, -1, i64::MIN, i64::MAX];
         let ids = ints.map(|int| table.intern(&Value::Int(int)));
@@ -355,6 +414,15 @@ mod tests {
     }
 
     #[test]
+    fn text_has_one_id_however_it_is_stored() {
+        let mut table = ValueTable::default();
+        let (first, second) = (table.intern_text("é"), table.intern(&Value::from("")));
+        assert_eq!(table.find(&Value::from("é")), Some(first));
+        assert_eq!([table.intern(&Value::from("é")), table.intern_text("")], [first, second]);
+        assert_eq!([first, second].map(|id| table.get(id)), ["é", ""].map(Value::from));
+    }
+
+    #[test]
     fn merging_tables_translates_ids() {
         let values = [
             Value::from("x"),
@@ -362,9 +430,9 @@ mod tests {
             Value::Nil,
             Value::Int(5),
         ];
-        let mut all = ValueTable::new();
+        let mut all = ValueTable::default();
         all.intern(&Value::from("first"));
-        let mut own = ValueTable::new();
+        let mut own = ValueTable::default();
         let ids: Vec<_> = values.iter().map(|value| own.intern(value)).collect();
         let translation = all.merge(own);
         for (value, id) in values.iter().zip(ids) {

@@ -98,7 +98,7 @@ fn decode_transaction(
             return Err(malformed(operation));
         };
         let number = registers.insert_full(register, ()).0 as u32;
-        match history.values().atom(f).and_then(Value::as_text) {
+        match history.values().text(f) {
             Some("write" | "w") => micro.push(Write(number, value)),
             Some("expect") => micro.push(Read(number, value)),
             Some("read" | "r") if has_result || !is_ok => {

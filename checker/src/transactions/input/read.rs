@@ -11,7 +11,7 @@ use rustc_hash::FxHashSet;
 use super::error::{InvalidHistory, TransactionsError};
 use super::fast_parser::{FastParser, Scanned};
 use super::history::{History, Op, OpKind};
-use super::history_builder::{HistoryBuilder, parse_int, quoted_int};
+use super::history_builder::{HistoryBuilder, parse_int, parse_plain_int};
 use crate::history::operation::{self, OpId, Operation, Outcome, Place};
 use crate::history::outline::MAX_OUTLINED_LINE;
 use crate::history::read::{ReadOptions, load_file, load_reader};
@@ -265,7 +265,9 @@ fn is_repeated_init(history: &operation::History, operation: Operation<'_>) -> b
 fn quoted_keys(history: &operation::History) -> FxHashSet<i64> {
     let values = history.values();
     let steps = history.operations().flat_map(|it| values.items(it.input_id()).unwrap_or_default());
-    steps.filter_map(|step| quoted_int(values.atom(*values.items(*step)?.get(1)?)?)).collect()
+    steps
+        .filter_map(|step| parse_plain_int(values.text(*values.items(*step)?.get(1)?)?.as_bytes()))
+        .collect()
 }
 
 /// Records the entries of the map `value` as writes.
@@ -307,7 +309,7 @@ fn record_predicate_read(
 fn has_reads(history: &operation::History, steps: ValueId) -> bool {
     let values = history.values();
     let is_read = |step: &ValueId| {
-        let f = values.items(*step).and_then(|step| values.atom(*step.first()?)?.as_text());
+        let f = values.items(*step).and_then(|step| values.text(*step.first()?));
         f.is_some_and(|f| f.eq_ignore_ascii_case("r") || f.eq_ignore_ascii_case("rp"))
     };
     values.items(steps).unwrap_or_default().iter().any(is_read)
@@ -325,7 +327,7 @@ fn record_operations(
     let Some(items) = values.items(value) else { return false };
     items.iter().all(|item| {
         let Some([f, arguments @ ..]) = values.items(*item) else { return false };
-        let Some(Value::Text(f)) = values.atom(*f) else { return false };
+        let Some(f) = values.text(*f) else { return false };
         let names = ["r", "w", "append", "add", "insert", "delete", "rp"];
         let Some(f) = names.into_iter().find(|name| name.eq_ignore_ascii_case(f)) else {
             return false;

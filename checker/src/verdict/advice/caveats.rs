@@ -126,8 +126,8 @@ pub(crate) fn unchecked_refusals_warning(history: &History, rows: &[Row]) -> Opt
 fn has_own_result(history: &History, operation: Operation<'_>) -> bool {
     let result = operation.output_id();
     result != operation.input_id()
-        && !history.values().atom(result).is_some_and(is_acknowledgement)
         && result != ValueId::NIL
+        && (history.values().items(result).is_some() || !is_acknowledgement(&operation.output()))
         && !is_refusal(history, operation)
 }
 
@@ -136,11 +136,11 @@ fn has_own_result(history: &History, operation: Operation<'_>) -> bool {
 fn contradicts(history: &History, argument: ValueId, result: ValueId) -> bool {
     let values = history.values();
     // Go records an unused string as "".
-    let is_empty = values.atom(argument).and_then(Value::as_text) == Some("");
+    let is_empty = values.text(argument) == Some("");
     if argument == ValueId::NIL || argument == result || is_empty {
         return false;
     }
-    let is_send = |f| values.atom(f).is_some_and(|it| it.as_text() == Some("send"));
+    let is_send = |f| values.text(f) == Some("send");
     match (values.items(argument), values.items(result)) {
         (Some(&[f, key, message]), Some(&[_, other, acknowledgement])) if is_send(f) => {
             let stored = values.items(acknowledgement).filter(|_| acknowledgement != message);

@@ -123,8 +123,7 @@ fn accesses_by_register(history: &History) -> IndexMap<Register, Vec<Access<'_>>
             ("txn", steps) => {
                 for step in values.items(result).filter(|_| is_ok).or(steps).unwrap_or_default() {
                     let Some(&[f, name, value]) = values.items(*step) else { continue };
-                    let is_write =
-                        matches!(values.atom(f).and_then(Value::as_text), Some("write" | "w"));
+                    let is_write = matches!(values.text(f), Some("write" | "w"));
                     add(
                         Some(name),
                         if is_write { AccessKind::Write } else { AccessKind::Observation },

@@ -75,7 +75,7 @@ fn step_function_names<'h>(
 ) -> impl Iterator<Item = &'h str> + use<'h> {
     let values = history.values();
     let steps = values.items(transaction.input_id()).unwrap_or_default();
-    steps.iter().filter_map(|step| values.atom(*values.items(*step)?.first()?)?.as_text())
+    steps.iter().filter_map(|step| values.text(*values.items(*step)?.first()?))
 }
 
 impl fmt::Display for Transactions {

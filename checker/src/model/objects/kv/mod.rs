@@ -227,12 +227,10 @@ fn update_with_result(
 
 /// Returns whether `value` is `nil`, `""` or `[]`.
 pub(super) fn is_empty(history: &History, value: ValueId) -> bool {
-    match history.values().atom(value) {
-        Some(Value::Nil) => true,
-        Some(Value::Text(text)) => text.is_empty(),
-        Some(_) => false,
-        None => history.values().items(value).is_some_and(<[ValueId]>::is_empty),
-    }
+    let values = history.values();
+    value == ValueId::NIL
+        || values.text_length(value) == Some(0)
+        || values.items(value) == Some(&[])
 }
 
 /// Infers the content type of one key, and converts the values of its operations to that type.
@@ -341,13 +339,12 @@ impl Kv {
 
     fn decode_content(&self, history: &History, value: ValueId) -> Content {
         let values = history.values();
-        let atom = values.atom(value);
         match self.content_type {
             _ if is_empty(history, value) => self.init(),
             ContentType::Whole => Content::Whole(value),
-            ContentType::Text => Content::Text(match atom {
-                Some(Value::Text(text)) => Arc::clone(text),
-                _ => Arc::from(values.get(value).to_string()),
+            ContentType::Text => Content::Text(match values.get(value) {
+                Value::Text(text) => text,
+                other => Arc::from(other.to_string()),
             }),
             ContentType::List => Content::List(match values.items(value) {
                 Some(items) => Arc::from(items),

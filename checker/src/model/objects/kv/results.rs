@@ -50,7 +50,7 @@ pub(super) fn flag_of(history: &History, result: ValueId) -> Option<bool> {
 }
 
 fn is_outcome_word(history: &History, result: ValueId) -> bool {
-    history.values().atom(result).and_then(Value::as_text).and_then(Status::of_word).is_some()
+    history.values().text(result).and_then(Status::of_word).is_some()
 }
 
 /// Returns the words for an outcome, such as "failed", that are also values of `history`.
