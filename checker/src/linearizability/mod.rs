@@ -25,6 +25,7 @@ use crate::model::budget::Budget;
 use crate::model::built_in::Model;
 use crate::model::certificate_error::CertificateError;
 use crate::model::objects::keyspace::has_listings;
+use crate::model::objects::keyspace::split::into_keys;
 use crate::model::objects::kv;
 use crate::model::problem::{Engine, Outcome};
 use crate::model::{ModelError, Part, Specification, Visitor};
@@ -92,14 +93,17 @@ pub(crate) fn examine_timed(
     let name = model.to_string();
     let mut check = LinearizabilityCheck::new(history, &name, options, Some(stopwatch));
     check.order = order;
-    // A violation that one key shows is found sooner, and has a cause that can be named.
-    if let Some(keys) = model.keys_of_snapshots(history)?.filter(|_| options.engine.is_none()) {
-        let mut by_key = LinearizabilityCheck::new(history, &name, options, None);
-        by_key.order = WholeOrder::Omitted;
-        let examined = by_key.examine_each(&keys).map_err(rejected)?;
-        if matches!(examined.verdict, Verdict::Invalid(_)) {
-            return Ok(Checked { examined, accepted: None });
+    if let Some(keyspaces) = model.keyspaces_with_snapshots(history)? {
+        // A violation that one key shows is found sooner, and has a cause that can be named.
+        if options.engine.is_none() {
+            let mut by_key = LinearizabilityCheck::new(history, &name, options, None);
+            by_key.order = WholeOrder::Omitted;
+            let examined = by_key.examine_each(&into_keys(&keyspaces)).map_err(rejected)?;
+            if matches!(examined.verdict, Verdict::Invalid(_)) {
+                return Ok(Checked { examined, accepted: None });
+            }
         }
+        return check.visit(keyspaces).map_err(rejected);
     }
     let checked = match model {
         Model::Kv { .. }

@@ -390,20 +390,18 @@ impl Model {
         }
     }
 
-    /// Returns the history of each key, if `history` has reads of many keys that this model takes as
-    /// snapshots. A violation on one of those keys is a violation of the whole.
-    pub(crate) fn keys_of_snapshots(
+    /// Decodes `history`, if it has reads of many keys that this model takes as snapshots.
+    pub(crate) fn keyspaces_with_snapshots(
         &self,
         history: &History,
-    ) -> Result<Option<Vec<Part<objects::kv::Kv>>>, ModelError> {
-        let keyspaces = match self {
+    ) -> Result<Option<Vec<Part<keyspace::Keyspace>>>, ModelError> {
+        Ok(Some(match self {
             Model::Kv { listings: Listings::Snapshot, .. } if keyspace::has_listings(history) => {
                 vec![keyspace::decode_store(history)?]
             }
             Model::Set if keyspace::has_whole_reads(history) => keyspace::decode_sets(history)?,
             _ => return Ok(None),
-        };
-        Ok(Some(keyspace::split::into_keys(&keyspaces)))
+        }))
     }
 }
 

@@ -12,7 +12,7 @@ use rustc_hash::FxHashMap;
 
 use super::decide_object;
 use super::witness::points_of;
-use crate::common::sort;
+use crate::common::{sort, threads};
 use crate::history::operation::{NEVER, OpId};
 use crate::model::budget::{Budget, Resource};
 use crate::model::objects::keyspace::split::KeyHistory;
@@ -58,36 +58,30 @@ fn find_order(
 ) -> Result<Vec<u32>, NoOrder> {
     // From here on, an operation's ID is its index.
     let numbered = (0..).zip(calls).map(|(index, call)| Call { id: OpId(index), ..call.clone() });
-    let mut keys = keyspace.split(&numbered.collect::<Vec<_>>());
+    let keys = keyspace.split(&numbered.collect::<Vec<_>>());
     let timeline = Timeline::new(sweep::find_moments(&keys, calls.len(), budget)?);
 
     // Each operation comes with its linearization point. What follows a listing has no earlier point.
     let mut points: Vec<(OpId, u32)> =
         timeline.moments.iter().map(|it| (it.listing, timeline.points[&it.listing])).collect();
-    let mut is_on_a_key = vec![false; calls.len()];
     let mut first_stuck: Option<u32> = None;
-    for KeyHistory { key, calls: own, .. } in &mut keys {
-        for call in own.iter_mut() {
-            is_on_a_key[call.id.0 as usize] = true;
-            (call.call, call.ret) = timeline.interval_of(call);
-        }
-        sort::by_key(own, |call| call.call);
-        let budget = (&budget.for_object(own.len()), u64::MAX);
-        match decide_object(&key.specification, own, None, budget).outcome {
-            Outcome::Linearizable(order) => {
-                let others = points_of(own, &order).into_iter();
-                points.extend(others.filter(|(id, _)| !timeline.points.contains_key(id)));
-            }
-            Outcome::Violation { stuck, .. } => {
-                let both = first_stuck.into_iter().chain([own[stuck as usize].id.0]);
+    for result in threads::map(&keys, |key| points_on_key(key, &timeline, budget)) {
+        match result {
+            Ok(own) => points.extend(own),
+            Err(NoOrder::Stuck(stuck)) => {
+                let both = first_stuck.into_iter().chain([stuck]);
                 first_stuck = both.min_by_key(|index| calls[*index as usize].ret);
             }
-            Outcome::Exhausted { resource, .. } if first_stuck.is_none() => Err(resource)?,
-            Outcome::Exhausted { .. } => break,
+            Err(NoOrder::Exhausted(_)) if first_stuck.is_some() => break,
+            Err(exhausted) => return Err(exhausted),
         }
     }
     if let Some(stuck) = first_stuck {
         return Err(NoOrder::Stuck(stuck));
+    }
+    let mut is_on_a_key = vec![false; calls.len()];
+    for call in keys.iter().flat_map(|key| &key.calls) {
+        is_on_a_key[call.id.0 as usize] = true;
     }
     // The remaining listings are legal at any moment.
     for (index, call) in (0..).zip(calls) {
@@ -97,6 +91,29 @@ fn find_order(
     }
     sort::by_key(&mut points, |(_, point)| *point);
     Ok(points.into_iter().map(|(id, _)| id.0).collect())
+}
+
+/// Orders the operations of one key around the listings' moments. Returns the points of those without one.
+fn points_on_key(
+    KeyHistory { key, calls, .. }: &KeyHistory<'_>,
+    timeline: &Timeline,
+    budget: &Budget,
+) -> Result<Vec<(OpId, u32)>, NoOrder> {
+    let mut own = calls.clone();
+    for call in &mut own {
+        (call.call, call.ret) = timeline.interval_of(call);
+    }
+    sort::by_key(&mut own, |call| call.call);
+    let budget = (&budget.for_object(own.len()), u64::MAX);
+    match decide_object(&key.specification, &own, None, budget).outcome {
+        Outcome::Linearizable(order) => {
+            let mut points = points_of(&own, &order);
+            points.retain(|(id, _)| !timeline.points.contains_key(id));
+            Ok(points)
+        }
+        Outcome::Violation { stuck, .. } => Err(NoOrder::Stuck(own[stuck as usize].id.0)),
+        Outcome::Exhausted { resource, .. } => Err(resource.into()),
+    }
 }
 
 /// The history's positions, with two new ones for each moment: its listing's invocation and completion.

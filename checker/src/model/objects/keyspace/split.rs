@@ -13,7 +13,7 @@ use std::ops::Range;
 
 use super::KeyspaceOperation::{self, List, OnKey};
 use super::{Key, Keyspace, Listing};
-use crate::common::sort;
+use crate::common::{sort, threads};
 use crate::history::operation::NEVER;
 use crate::history::value::Value;
 use crate::history::value::intern::ValueId;
@@ -57,7 +57,7 @@ pub(crate) fn into_keys(keyspaces: &[Part<Keyspace>]) -> Vec<Part<Kv>> {
 }
 
 /// What the history has of one key, before the reads are chosen.
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Mentions {
     calls: Vec<Call<KeyOperation>>,
     /// The indices of the listings that show the key, in order. One that repeats it is repeated here.
@@ -89,11 +89,15 @@ impl Keyspace {
                 .map(|bound| mentions.partition_point(|(key, _)| *key < bound));
             covering[start..end].iter_mut().for_each(|groups| groups.push(group.clone()));
         }
-        let history_of = |((index, mentions), groups): ((u32, Mentions), Vec<Range<usize>>)| {
-            let key = self.key(index);
-            KeyHistory { index, key, calls: listings.add_reads(key, mentions, &groups) }
-        };
-        mentions.into_iter().zip(covering).map(history_of).collect()
+        let keys: Vec<_> = mentions.into_iter().zip(covering).collect();
+        threads::map(&keys, |((index, mentions), groups)| {
+            let key = self.key(*index);
+            KeyHistory {
+                index: *index,
+                key,
+                calls: listings.add_reads(key, mentions.clone(), groups),
+            }
+        })
     }
 }
 
