@@ -123,6 +123,7 @@ fn a_listing_that_cannot_be_checked_is_refused() {
     let dir = TestDir::new();
     for (right, wrong, words) in [
         (r#"value = "x1""#, r#"value = "{unique}""#, "is a prefix of the keys"),
+        (r#"value = "x1""#, r#"value = "logs/""#, "is a prefix of the keys"),
         (r#"final_read = "list""#, "keys = 0", "remove `keys = 0`"),
         (r#"value = "/keys""#, "read = false", "`read = "),
         ("[workloads.sets]", OTHER_LIST, "`read = true`"),

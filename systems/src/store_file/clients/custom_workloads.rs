@@ -248,15 +248,18 @@ impl Workload {
     }
 
     fn check_listings(&self, file: &File) -> Result<(), String> {
+        let is_number = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
         let is_prefix = |value: &Value| match value.as_text() {
-            Some(text) => !PLACEHOLDERS.contains(&text),
+            Some(text) => text.is_empty() || text.strip_prefix('x').is_some_and(is_number),
             None => value.is_nil(),
         };
         let mut listings = self.operations.iter().filter(|operation| operation.f == LIST);
         if !listings.all(|listing| is_prefix(&listing.value)) {
-            return Err("the `value` of `list` is a prefix of the keys, such as \"x1\"; \
+            return Err(
+                "the `value` of `list` is a prefix of the keys x0, x1 and so on, such as \"x1\"; \
                         leave it out to list all keys"
-                .into());
+                    .into(),
+            );
         }
         if self.keys == Some(0) {
             return Err("`list` shows the keys of the other operations: remove `keys = 0`".into());

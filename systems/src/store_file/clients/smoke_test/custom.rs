@@ -140,7 +140,7 @@ async fn check_listed_keys(client: &mut dyn Client, listing: &Operation) -> Resu
     if let Some(key) = keys.iter().find(|key| !key.name().starts_with(prefix)) {
         return Err(format!(
             "`list` with the prefix {prefix:?} shows the key {key}; pass the prefix to the store, \
-             as `{{key}}` in its `request`"
+             as `{{key}}` in its `request`, or leave it out if the store ignores it"
         ));
     }
     match keys.iter().find(|key| !is_reserved_key(key)) {
