@@ -65,6 +65,7 @@ fn find_order(
     let mut points: Vec<(OpId, u32)> =
         timeline.moments.iter().map(|it| (it.listing, timeline.points[&it.listing])).collect();
     let mut first_stuck: Option<u32> = None;
+    let mut exhausted = None;
     for result in threads::map(&keys, |key| points_on_key(key, &timeline, budget)) {
         match result {
             Ok(own) => points.extend(own),
@@ -72,12 +73,11 @@ fn find_order(
                 let both = first_stuck.into_iter().chain([stuck]);
                 first_stuck = both.min_by_key(|index| calls[*index as usize].ret);
             }
-            Err(NoOrder::Exhausted(_)) if first_stuck.is_some() => break,
-            Err(exhausted) => return Err(exhausted),
+            Err(NoOrder::Exhausted(resource)) => exhausted = exhausted.or(Some(resource)),
         }
     }
-    if let Some(stuck) = first_stuck {
-        return Err(NoOrder::Stuck(stuck));
+    if let Some(reason) = first_stuck.map(NoOrder::Stuck).or(exhausted.map(NoOrder::Exhausted)) {
+        return Err(reason);
     }
     let mut is_on_a_key = vec![false; calls.len()];
     for call in keys.iter().flat_map(|key| &key.calls) {

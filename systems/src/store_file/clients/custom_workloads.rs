@@ -248,9 +248,10 @@ impl Workload {
     }
 
     fn check_listings(&self, file: &File) -> Result<(), String> {
-        let is_number = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
+        let is_number =
+            |text: &str| text.parse().is_ok_and(|number: u64| number.to_string() == text);
         let is_prefix = |value: &Value| match value.as_text() {
-            Some(text) => text.is_empty() || text.strip_prefix('x').is_some_and(is_number),
+            Some(text) => "x".starts_with(text) || text.strip_prefix('x').is_some_and(is_number),
             None => value.is_nil(),
         };
         let mut listings = self.operations.iter().filter(|operation| operation.f == LIST);

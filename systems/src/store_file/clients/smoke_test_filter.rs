@@ -64,7 +64,7 @@ pub(super) fn is_smoke_test_key(key: &Value) -> bool {
     key.as_text().is_some_and(|key| key.ends_with(SMOKE_TEST_KEY))
 }
 
-/// Like [`is_smoke_test_key`], but also accepts the numbered keys of a custom workload's smoke test.
+/// Like [`is_smoke_test_key`], but also accepts the keys of a custom workload's smoke test, which have a suffix.
 pub(super) fn is_reserved_key(key: &Value) -> bool {
     is_smoke_test_key(key) || key.as_text().is_some_and(|key| key.starts_with(SMOKE_TEST_KEY))
 }

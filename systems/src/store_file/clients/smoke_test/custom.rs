@@ -108,8 +108,12 @@ async fn check_new_key_is_listed(
     let Some(update) = sample.iter().find(creates_key) else { return Ok(()) };
     let key = Value::text(format!("{SMOKE_TEST_KEY}-listed"));
     let update = Operation { key: Some(key.clone()), ..update.clone() };
-    if !matches!(client.perform(&update).await.outcome, Outcome::Ok(_)) {
-        return Ok(());
+    let deadline = Instant::now() + VISIBILITY_TIMEOUT;
+    while !matches!(client.perform(&update).await.outcome, Outcome::Ok(_)) {
+        if Instant::now() > deadline {
+            return Err(format!("`{update}` never succeeds, so `list` cannot be tried"));
+        }
+        tokio::time::sleep(RETRY_DELAY).await;
     }
     let listing = Operation::keyless(LIST, Value::text(SMOKE_TEST_KEY));
     let deadline = Instant::now() + VISIBILITY_TIMEOUT;
