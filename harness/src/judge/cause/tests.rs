@@ -515,7 +515,7 @@ fn naming_the_nodes_changes_only_the_names_in_a_diagnosis() {
 fn a_violated_invariant_replaces_circumstantial_suggestions_and_is_quoted_whole() {
     let look_for = suspects::find_by_names(&["unsynced", "sent-again"]);
     let mut cause = Cause { because: Vec::new(), look_for, behind: None };
-    let what = "x".repeat(300);
+    let what = "a long message, ".repeat(20) + "to its end";
     cause.add_invariant_violation(&what, &[]);
     assert_eq!(suspect_names(&cause), ["sent-again"]);
     assert!(cause.explanation().contains(&what));
