@@ -24,6 +24,9 @@ use crate::run::virtual_time::Pace;
 
 /// The number of ticks for which [`Pace::RealAtFirst`] waits.
 const FIRST_TICKS: u32 = 500;
+/// The delay that [`Pace::Real`] makes up for. Catching up after a longer stall would let virtual time
+/// run ahead of the nodes' threads.
+const MAX_CATCH_UP: Duration = Duration::from_millis(10);
 /// The number of times in a second that the simulation's progress is checked.
 const CHECKS_PER_SECOND: u32 = 20;
 /// The real time after which a tick counts as blocked, in seconds.
@@ -166,7 +169,7 @@ impl Simulation {
         // lose the wake-up of a future that exhausts its budget just as `block_on` returns.
         let mut run = FuturesUnordered::from_iter([tokio::task::unconstrained(run)]);
         let mut run = pin!(run.select_next_some());
-        let start = Instant::now();
+        let mut tick_ends = Instant::now();
         while !self.is_over.load(Relaxed) {
             if let Ok(output) =
                 harness.block_on(async { tokio::time::timeout(TICK, &mut run).await })
@@ -179,7 +182,10 @@ impl Simulation {
                 self.workload_start.get().is_some_and(|start| tick < start + FIRST_TICKS);
             match pace {
                 Pace::Real => {
-                    self.wait_in_real_time((TICK * tick).saturating_sub(start.elapsed()))?;
+                    let now = Instant::now();
+                    tick_ends += TICK;
+                    tick_ends += now.saturating_duration_since(tick_ends + MAX_CATCH_UP);
+                    self.wait_in_real_time(tick_ends.saturating_duration_since(now))?;
                 }
                 Pace::RealAtFirst if is_early => self.wait_in_real_time(TICK)?,
                 Pace::RealAtFirst | Pace::Fast => {}

@@ -35,7 +35,7 @@ const PANICS_IN_MESSAGE: u8 = 14;
 const MEASURES_PAUSES: u8 = 15;
 /// Forgets in its first run, and cannot start in any other.
 const FORGETS_AND_STARTS_ONCE: u8 = 16;
-/// Is correct, but panics if a thread is a second late after a restart.
+/// Is correct, but panics if a thread is a second late after a restart. Its machine stalls before that.
 const RESTARTS_WITH_THREAD: u8 = 17;
 /// Forgets, and takes as much real time as on a busy machine.
 const FORGETS_SLOWLY: u8 = 18;
@@ -147,7 +147,11 @@ impl<const FLAW: u8> Embedded for Register<FLAW> {
             {
                 return Err("the lock file is taken".into());
             }
-            RESTARTS_WITH_THREAD if is_restart => drop(tokio::spawn(async {
+            RESTARTS_WITH_THREAD if is_restart => drop(tokio::spawn(async move {
+                if setup.node != Node(1) {
+                    return;
+                }
+                std::thread::sleep(Duration::from_millis(1_200));
                 let (sender, receiver) = tokio::sync::oneshot::channel();
                 std::thread::spawn(move || {
                     std::thread::sleep(Duration::from_millis(200));
