@@ -116,12 +116,20 @@ pub fn truncate_with_ellipsis(text: &str, max_chars: usize) -> String {
 ///
 /// assert_eq!(abbreviate("größer", 4), "gr…er (6 characters)");
 /// assert_eq!(abbreviate("größer", 6), "größer");
+/// assert_eq!(abbreviate(&abbreviate("größer", 4), 2), "g…r (6 characters)");
 /// ```
 pub fn abbreviate(text: &str, max_chars: usize) -> Cow<'_, str> {
-    match ends_of(text, max_chars) {
-        Some((head, tail)) => format!("{head}…{tail} ({} characters)", text.chars().count()).into(),
+    let (value, length) = split_stated_length(text).unwrap_or((text, text.chars().count()));
+    match ends_of(value, max_chars) {
+        Some((head, tail)) => format!("{head}…{tail} ({length} characters)").into(),
         None => text.into(),
     }
+}
+
+/// Splits a result of [`abbreviate`] into the shortened text and its original length.
+fn split_stated_length(text: &str) -> Option<(&str, usize)> {
+    let (value, length) = text.strip_suffix(" characters)")?.rsplit_once(" (")?;
+    Some((value, length.parse().ok()?)).filter(|_| value.contains('…'))
 }
 
 /// Returns the first and the last half of `max_chars` characters of `text`, if it has more.

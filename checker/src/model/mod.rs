@@ -303,8 +303,8 @@ pub enum ModelError {
         /// The unsupported function.
         f: String,
     },
-    /// An argument or result has the wrong form for the model.
-    #[error("{place}: `{f}` needs {expected}, but the value is {found}")]
+    /// A key, an argument or a result has the wrong form for the model.
+    #[error("{place}: `{f}` needs {expected}, but the {field} is {found}")]
     MalformedValue {
         /// Location of the invocation or completion.
         place: Place,
@@ -312,6 +312,8 @@ pub enum ModelError {
         f: String,
         /// Description of a valid value.
         expected: &'static str,
+        /// The part of the operation that is wrong: `key`, `value` or `result`.
+        field: &'static str,
         /// The recorded value.
         found: Value,
     },
@@ -519,7 +521,19 @@ fn malformed_argument_error(operation: Operation<'_>, expected: &'static str) ->
         place: operation.call_place(),
         f: operation.f().to_owned(),
         expected,
+        field: "value",
         found: operation.input(),
+    }
+}
+
+/// Returns the error for a key that is missing, or that the operation must not have.
+fn malformed_key_error(operation: Operation<'_>, expected: &'static str) -> ModelError {
+    ModelError::MalformedValue {
+        place: operation.call_place(),
+        f: operation.f().to_owned(),
+        expected,
+        field: "key",
+        found: operation.key().unwrap_or_default(),
     }
 }
 
@@ -529,6 +543,7 @@ fn malformed_result_error(operation: Operation<'_>, expected: &'static str) -> M
         place: operation.return_place().unwrap_or(operation.call_place()),
         f: operation.f().to_owned(),
         expected,
+        field: "result",
         found: operation.output(),
     }
 }

@@ -11,6 +11,7 @@ use crate::history::read::LoadError;
 use crate::history::records::numbering::in_records;
 use crate::model::ModelError;
 use crate::model::certificate_error::CertificateError;
+use crate::model::objects::keyspace::LIST;
 use crate::model::problem::Engine;
 use crate::transactions::input::error::InvalidHistory;
 use crate::verifier::transactions::Contradiction;
@@ -163,6 +164,8 @@ impl CheckError {
                     unknown_functions::closest_known_function(f)
                         .map(|similar| format!("did you mean `{similar}`?"))
                 }
+                // A listing of two keys is no pair.
+                EvaluationError::Model(ModelError::MalformedValue { f, .. }) if f == LIST => None,
                 EvaluationError::Model(ModelError::MalformedValue { found: value, .. })
                 | EvaluationError::Transactions(InvalidHistory::NotATransaction {
                     value, ..

@@ -361,3 +361,47 @@ fn a_set_that_only_grows_is_linearizable_if_that_is_asked_for_or_its_adds_have_r
                          {"process":0,"f":"read","output":[1],"call":5,"return":6}"#;
     assert_eq!(check("set", added_twice).verdict(), VerdictKind::Violation);
 }
+
+#[test]
+fn a_queue_that_only_reorders_suggests_the_unordered_model() {
+    let log = |second: u8| {
+        format!(
+            r#"{{"process":0,"f":"enqueue","value":1,"call":1,"return":2}}
+               {{"process":0,"f":"enqueue","value":2,"call":3,"return":4}}
+               {{"process":0,"f":"dequeue","output":2,"call":5,"return":6}}
+               {{"process":0,"f":"dequeue","output":{second},"call":7,"return":8}}"#
+        )
+    };
+    let hint = check("queue", &log(1)).hint.expect("a hint");
+    assert!(hint.ends_with("--model unordered-queue"), "{hint}");
+    assert_eq!(check("queue", &log(2)).hint, None);
+}
+
+#[test]
+fn the_explanation_of_a_set_names_the_element_and_the_operation() {
+    let text = r#"{"process":0,"f":"add","value":7,"output":true,"call":1,"return":2}
+                  {"process":1,"f":"remove","value":7,"output":false,"call":3,"return":4}
+                  {"process":1,"f":"read","output":[7],"call":5,"return":6}"#;
+    let report = check("set", text);
+    let why = report.why();
+    assert!(why.starts_with("element 7: ") && !why.contains("the read"), "{why}");
+}
+
+#[test]
+fn an_error_about_a_listing_names_the_field_that_is_wrong() {
+    let put = r#"{"process":0,"f":"put","key":"a","value":1,"call":1,"return":2}"#;
+    for (fields, ending) in [
+        (r#""output":5"#, "but the result is 5"),
+        (r#""key":"a","output":[]"#, r#"but the key is "a""#),
+        (r#""value":"b","output":["a","c"]"#, r#"but the result is ["a" "c"]"#),
+    ] {
+        let text =
+            format!("{put}\n{{\"process\":0,\"f\":\"list\",{fields},\"call\":3,\"return\":4}}");
+        let spec = Spec::new().model("kv".parse::<ModelChoice>().unwrap());
+        let error = spec.check_reader(text.as_bytes(), "history").unwrap_err();
+        let message =
+            std::error::Error::source(&error).map_or(error.to_string(), ToString::to_string);
+        assert!(message.ends_with(ending), "{message}");
+        assert_eq!(error.hint(), None);
+    }
+}

@@ -44,7 +44,8 @@ pub(crate) fn hint(
         (_, VerdictKind::Violation) => keyed_hint(history)
             .or_else(|| checked.overdraft_hint())
             .or_else(|| checked.reentry_hint())
-            .or_else(|| checked.violation_hint()),
+            .or_else(|| checked.violation_hint())
+            .or_else(|| checked.queue_order_hint()),
         _ => None,
     }
 }
@@ -131,6 +132,13 @@ impl Checked<'_> {
         Some(format!(
             "if the lock is re-entrant, so that its holder may acquire it again, use {flag}"
         ))
+    }
+
+    /// Returns a hint if a queue's only fault is the order of its items.
+    fn queue_order_hint(&self) -> Option<String> {
+        let Some(Subject::Object(Model::Queue)) = self.report.subject else { return None };
+        let flag = self.excusing_flag(&Subject::Object(Model::UnorderedQueue))?;
+        Some(format!("if the queue may return its items in any order, use {flag}"))
     }
 
     /// Returns a hint if the violation rests on reads of `nil`, which some clients record for an

@@ -86,7 +86,7 @@ pub(crate) fn take_written_values(history: &mut History) -> Result<(), ModelErro
     if let Some(write) = writes().find(|it| it.outcome() != Outcome::Fail && is_unknown(it)) {
         let (place, f, found) = (write.call_place(), write.f().to_owned(), Value::Nil);
         let expected = "the written value even if its outcome is unknown";
-        return Err(ModelError::MalformedValue { place, f, expected, found });
+        return Err(ModelError::MalformedValue { place, f, expected, field: "result", found });
     }
     let ids = Vec::from_iter(writes().filter(has_value).map(Operation::id));
     ids.into_iter().for_each(|id| history.use_result_as_argument(id));

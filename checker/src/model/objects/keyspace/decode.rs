@@ -16,7 +16,7 @@ use crate::model::objects::kv::{self, Content, KeyOperation, Kv, Listed, Recorde
 use crate::model::objects::set::{self, SetOperation};
 use crate::model::{
     Call, CallsOfKey, ModelError, Part, Specification, calls_by_key, malformed_argument_error,
-    malformed_result_error,
+    malformed_key_error, malformed_result_error,
 };
 
 /// The function that lists a store's keys.
@@ -145,7 +145,7 @@ fn check_keys_and_values(history: &History) -> Result<(), ModelError> {
             (false, None) => "a key, because the history has listings",
             _ => continue,
         };
-        return Err(malformed_argument_error(operation, expected));
+        return Err(malformed_key_error(operation, expected));
     }
     // Go records an empty list as `nil`, but so does a recorder that omits the results.
     let listings = || successes(history, LIST);
