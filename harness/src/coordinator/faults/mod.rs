@@ -68,6 +68,8 @@ pub(super) struct FaultScheduler {
     lost: BTreeSet<Node>,
     /// The latest leader that was recorded.
     last_leader: Option<Leader>,
+    /// The leaders that the history names, in order.
+    recorded_leaders: Vec<Leader>,
     /// Steps waiting for the next leader change, each with its delay in nanoseconds.
     awaiting_leader: Vec<(usize, u64)>,
     /// Steps waiting for a number of completed operations, each with that number.
@@ -219,6 +221,7 @@ impl FaultScheduler {
             cluster: Cluster::new(plan.nodes),
             lost: BTreeSet::new(),
             last_leader: None,
+            recorded_leaders: Vec::new(),
             awaiting_leader: Vec::new(),
             awaiting_count: Vec::new(),
             open: Vec::new(),
@@ -444,13 +447,17 @@ impl FaultScheduler {
             Ordering::Equal => leader.node != known.node && (self.is_live || leader.term == 0),
             order => order.is_gt(),
         };
-        if self.last_leader.is_none_or(is_change) {
+        let is_elected = self.last_leader.is_none_or(is_change);
+        if is_elected {
             self.last_leader = Some(leader);
             self.sequence.on_election(out);
             self.failovers.on_election(leader.node, out.now);
             for (number, delay) in self.awaiting_leader.drain(..) {
                 out.set_timer(out.now.saturating_add(delay), Alarm::Triggered(number));
             }
+        }
+        if is_elected || self.has_taken_over(leader) {
+            self.recorded_leaders.push(leader);
             let Leader { node, term } = leader;
             out.record(fault_log::new_leader(&node.to_string(), term));
             let message = || match term {
@@ -459,6 +466,13 @@ impl FaultScheduler {
             };
             if self.is_rotating { out.print_detail(message) } else { out.print_progress(message) }
         }
+    }
+
+    /// Returns whether `leader` replaces the one that was recorded last, whatever the highest term so
+    /// far. Nodes that have forgotten their term can elect a leader in an old one.
+    fn has_taken_over(&self, leader: Leader) -> bool {
+        let is_new = self.recorded_leaders.iter().rev().all(|known| *known != leader);
+        is_new || self.recorded_leaders.last().is_some_and(|last| last.term < leader.term)
     }
 
     /// Records a node fault that is not part of the schedule, and returns its ID.
