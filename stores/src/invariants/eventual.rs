@@ -89,15 +89,16 @@ impl EventualInvariants {
             let versions = &object.versions;
             if self.settings.conflicts == Conflicts::LastWriter && versions.len() > 1 {
                 return violation(format!(
-                    "{node} keeps several versions of {key} under last-writer-wins: {versions:?}"
+                    "{node} keeps {} versions of {key} under last-writer-wins",
+                    versions.len()
                 ));
             }
             for version in versions {
                 let dot = version.dot;
                 if !object.seen.contains(dot) {
                     return violation(format!(
-                        "{node} has version {dot:?} of {key}, which its version vector does not \
-                         cover"
+                        "{node} has update {} of {} in {key}, but its version vector does not cover that",
+                        dot.count, dot.node
                     ));
                 }
                 // Skip the node that created the update: it may lose the update in a crash and then
@@ -108,10 +109,11 @@ impl EventualInvariants {
                 let found = (key, &version.at, &version.value);
                 match self.changes.get(&dot) {
                     Some((key, at, value)) if found == (key, at, value) => {}
-                    Some(first) => {
+                    Some((first_key, first_at, _)) => {
                         let what = format!(
-                            "{node} has {found:?} as update {dot:?}, but that update ID was \
-                             already used for {first:?}"
+                            "{node} has a write of {key} at {} as update {} of {}, but that ID was already \
+                             used for a different write, of {first_key} at {first_at}",
+                            version.at, dot.count, dot.node
                         );
                         return violation(what);
                     }

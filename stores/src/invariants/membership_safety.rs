@@ -59,9 +59,11 @@ impl MembershipSafety {
         if changed <= 1 {
             return Ok(());
         }
+        let [old, new] = [&before.voters, &members.voters]
+            .map(|voters| voters.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", "));
         let what = format!(
-            "{node} commits entry {}, which changes {} voters at once: from {:?} to {:?}",
-            entry.index, changed, before.voters, members.voters
+            "{node} commits entry {}, which changes {changed} voters at once: from {old} to {new}",
+            entry.index
         );
         Err(InvariantViolation::new(INVARIANT_NAME, what))
     }

@@ -42,7 +42,7 @@ impl SnapshotSafety {
         let known = covered.and_then(<[Entry]>::last).is_some_and(|entry| entry.term == last.term);
         let Some(covered) = covered.filter(|_| known) else {
             let what =
-                format!("{node} has a snapshot up to {last:?}, but that entry is not committed");
+                format!("{node} has a snapshot up to {last}, but that entry is not committed");
             return Err(InvariantViolation::new(INVARIANT_NAME, what));
         };
         if covered.len() < self.applied {
@@ -64,7 +64,7 @@ impl SnapshotSafety {
             return Ok(());
         }
         let part = if same_members { "state" } else { "configuration" };
-        let what = format!("{node} has a snapshot up to {last:?} with the wrong {part}");
+        let what = format!("{node} has a snapshot up to {last} with the wrong {part}");
         Err(InvariantViolation::new(INVARIANT_NAME, what))
     }
 }

@@ -37,8 +37,11 @@ impl StateMachineSafety {
         };
         match self.0.get(index as usize - 1) {
             Some(known) if known != entry => {
-                let what =
-                    format!("{node} commits {entry:?}, but {known:?} was committed at that index");
+                let what = format!(
+                    "{node} commits entry {index} of term {}, but a different entry of term {} was \
+                     committed at that index",
+                    entry.term, known.term
+                );
                 Err(InvariantViolation::new(INVARIANT_NAME, what))
             }
             Some(_) => Ok(()),

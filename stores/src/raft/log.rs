@@ -77,6 +77,12 @@ pub struct EntryId {
     pub term: Term,
 }
 
+impl std::fmt::Display for EntryId {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "entry {} of term {}", self.index, self.term)
+    }
+}
+
 /// Prints the type under the name `Place`, to keep the `Debug` text of messages in stored node
 /// traces stable.
 impl std::fmt::Debug for EntryId {

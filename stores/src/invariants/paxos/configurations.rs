@@ -39,7 +39,7 @@ impl AdoptedConfigurations {
                 return Ok(());
             }
             let what = format!(
-                "{node} adopts {configuration:?}, but epoch {epoch} was already used for {known:?}"
+                "{node} adopts a configuration of epoch {epoch}, but that epoch already has a different one"
             );
             return Err(InvariantViolation::new("one configuration", what));
         }

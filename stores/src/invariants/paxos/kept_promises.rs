@@ -120,10 +120,9 @@ impl KeptPromises {
         match disk.get(&promise_slot(key)) {
             _ if ballot <= collected => {}
             Some(Record::Promised(stored)) if *stored >= ballot => {}
-            found => {
+            _ => {
                 return violation(format!(
-                    "ballot {ballot} is promised before the promise is durable; the disk has \
-                     {found:?}"
+                    "ballot {ballot} is promised before the promise is durable"
                 ));
             }
         }
@@ -180,10 +179,8 @@ fn check_ballot_is_reserved(
 ) -> Result<(), InvariantViolation> {
     match disk.get(&RESERVED) {
         Some(Record::Reserved(counter)) if *counter > ballot.counter => Ok(()),
-        found => {
-            let what = format!(
-                "{node} uses ballot {ballot} before it is durably reserved; the disk has {found:?}"
-            );
+        _ => {
+            let what = format!("{node} uses ballot {ballot} before it is durably reserved");
             Err(InvariantViolation::new(INVARIANT_NAME, what))
         }
     }
