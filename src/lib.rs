@@ -24,7 +24,7 @@
 //!   0.376s n1 INFO store: started with 0 keys
 //!   0.377s n2 INFO store: started with 0 keys
 //! …
-//! quorum: lost writes after kill, minimised to stale read (linearizable)
+//! quorum: lost writes after kill, minimised to stale read (not linearizable)
 //! …
 //! schedule   then kill others for 68ms
 //!            then wait 100ms±100ms

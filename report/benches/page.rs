@@ -77,6 +77,7 @@ fn check_and_render(file: &Path) -> String {
         verdict: report.verdict(),
         why: report.why(),
         hint: None,
+        reading: &[],
         proof: &report.proof,
         model: &report.model,
         counterexample: None,

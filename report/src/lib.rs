@@ -33,6 +33,7 @@ use rashomon_harness::internal::text::text_file;
 use rashomon_harness::judge::Judged;
 use rashomon_harness::run::run_dir::RunDir;
 
+use crate::run::html::navigation::{LinkUp, with_links_up};
 use crate::run::html::timeline::operations::Operations;
 
 /// Renders results for the terminal.
@@ -53,6 +54,7 @@ pub fn save(judged: &Judged, directory: &RunDir) -> Result<(), SaveError> {
     let json = Versioned::new(&judged.results).to_pretty_json();
     let operations = Operations::of_run(&judged.history, &judged.results);
     let page = run::html::render(&judged.results, &operations.with_messages(directory));
+    let page = with_links_up(page, LinkUp::to_campaign_of(directory.path()).as_slice());
     for (path, contents) in [(directory.results(), json), (directory.report(), page.into())] {
         let replaced = text_file::replace(&path, contents);
         replaced.map_err(|error| SaveError(path.display().to_string(), error))?;

@@ -21,4 +21,3 @@ mod unlogged;
 
 /// The results in a comparison's directory.
 pub(crate) const DATA_FILE: &str = "comparison.json";
-pub(crate) const PAGE_FILE: &str = "comparison.html";

@@ -27,6 +27,8 @@ use rashomon_harness::plan::Plan;
 use rashomon_harness::results::Results;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_report::internal::summary::home::{Campaign, Entry, Home, State};
+use rashomon_report::internal::summary::stage::Stage;
+use rashomon_search::campaign::log::Loaded;
 use rayon::prelude::*;
 use serde::{Deserialize, Serialize};
 
@@ -38,7 +40,7 @@ const INDEX_FILE: &str = "index.json";
 
 /// Schema version of the index. An index with another version is rebuilt, because it may lack
 /// fields of [`Entry`].
-const SCHEMA_VERSION: u32 = 1;
+const SCHEMA_VERSION: u32 = 2;
 
 /// The index file is rewritten when the fraction of changed runs exceeds `1 / REWRITE_RATIO`.
 const REWRITE_RATIO: usize = 100;
@@ -135,11 +137,12 @@ impl Index {
         index
     }
 
-    /// Returns `true` if a run is in progress, or a directory of runs has changed. The check reads
+    /// Returns `true` if a run or campaign is in progress, or a directory of runs has changed. The check reads
     /// few files regardless of the number of runs, so it can miss a change inside a run's
     /// directory.
     pub(crate) fn may_have_changed(&self) -> bool {
         self.runs.values().any(CachedRun::is_running)
+            || self.campaigns.values().any(|(_, campaign)| campaign.stage == Stage::Running)
             || self.parents.iter().any(|(path, stamp)| directory_stamp(path) != *stamp)
     }
 
@@ -185,7 +188,12 @@ impl Index {
         for (name, path) in found {
             let directories = || summaries::logs_in(path).into_iter().chain([path.clone()]);
             let stamps: Vec<FileStamp> = directories().map(|path| directory_stamp(&path)).collect();
-            if self.campaigns.get(name).is_some_and(|(cached, _)| *cached == stamps) {
+            // A campaign that is killed or resumed need not change any file.
+            let is_running = directories().any(|path| Loaded::is_being_written(&path));
+            if let Some((cached, campaign)) = self.campaigns.get(name)
+                && *cached == stamps
+                && is_running == (campaign.stage == Stage::Running)
+            {
                 continue;
             }
             let at = directories().map(|path| last_run_time(&path)).max().unwrap_or(0);
@@ -449,7 +457,7 @@ mod tests {
             assert_eq!(Index::open(parent.path()).home(), index.home());
         }
 
-        let other = saved().replace("\"schema\":1", "\"schema\":0").replace("single", "another");
+        let other = saved().replace("\"schema\":2", "\"schema\":0").replace("single", "another");
         fs::write(parent.path().join(INDEX_FILE), other).expect("the directory is writable");
         assert_eq!(Index::open(parent.path()).home(), index.home());
     }

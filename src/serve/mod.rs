@@ -4,4 +4,5 @@
 pub(crate) mod index;
 pub(crate) mod server;
 pub(crate) mod site;
+mod links;
 mod summaries;

@@ -23,11 +23,13 @@ use axum::routing::get;
 use futures_util::stream::{Stream, unfold};
 use parking_lot::{Mutex, MutexGuard};
 use percent_encoding::percent_decode_str;
+use rashomon_report::internal::run::html::navigation::{CAMPAIGN_PAGE, COMPARISON_PAGE};
 use rashomon_report::internal::summary::home_page::{render, render_files};
 use tokio::net::TcpListener;
 use tokio::sync::broadcast;
 
 use super::index::{Changes, Index};
+use super::links::linked;
 use super::summaries;
 
 /// Interval between checks for changes while a page is open.
@@ -39,7 +41,8 @@ const FULL_REFRESH_POLLS: u32 = 10;
 
 /// File names served as HTML. Everything else is served as plain text, because the store under test
 /// may have written it.
-const HTML_FILE_NAMES: [&str; 3] = ["report.html", "comparison.html", summaries::PAGE_NAME];
+const HTML_FILE_NAMES: [&str; 5] =
+    ["report.html", "history.html", CAMPAIGN_PAGE, COMPARISON_PAGE, summaries::PAGE_NAME];
 
 /// Content security policy for reports, which may come from someone else's run. Their scripts run
 /// in a separate origin, so they cannot read other runs, and they cannot load anything. Rashomon's
@@ -214,15 +217,23 @@ async fn stream_updates(
 
 async fn serve_file(State(shared): State<ServerState>, uri: Uri) -> Response {
     let read = move || {
-        if let Some((parent, name @ summaries::PAGE_NAME)) = uri.path().rsplit_once('/') {
+        let respond = |name: &Path, page: String| {
+            Some(
+                (content_headers(name), linked(page, &shared.root, name.parent()?, ""))
+                    .into_response(),
+            )
+        };
+        // A campaign's own page is out of date if the campaign was killed.
+        if let Some((parent, name @ (summaries::PAGE_NAME | CAMPAIGN_PAGE))) =
+            uri.path().rsplit_once('/')
+        {
             let directory = if parent.is_empty() {
                 shared.root.to_path_buf()
             } else {
                 resolve_url_path(&shared.root, parent)?
             };
             if let Some(page) = summaries::page(&directory) {
-                let name = directory.strip_prefix(&*shared.root).ok()?.join(name);
-                return Some((content_headers(&name), page).into_response());
+                return respond(&directory.strip_prefix(&*shared.root).ok()?.join(name), page);
             }
         }
         let path = resolve_url_path(&shared.root, uri.path())?;
@@ -237,6 +248,9 @@ async fn serve_file(State(shared): State<ServerState>, uri: Uri) -> Response {
             };
         }
         let name = path.strip_prefix(&*shared.root).ok()?;
+        if is_page(name) {
+            return respond(name, String::from_utf8_lossy(&fs::read(&path).ok()?).into_owned());
+        }
         Some((content_headers(name), fs::read(&path).ok()?).into_response())
     };
     match tokio::task::spawn_blocking(read).await {
@@ -260,7 +274,8 @@ fn render_directory_listing(root: &Path, directory: &Path) -> Option<String> {
     let mut files: Vec<(String, Option<u64>)> =
         fs::read_dir(directory).ok()?.flatten().filter_map(entry).collect();
     files.sort();
-    Some(render_files(&directory.strip_prefix(root).ok()?.to_string_lossy(), &files))
+    let place = directory.strip_prefix(root).ok()?;
+    Some(linked(render_files(&place.to_string_lossy(), &files), root, place, ""))
 }
 
 /// Resolves the URL `path` to a file or directory inside `root`. Returns `None` if it lies outside,
@@ -275,12 +290,17 @@ fn resolve_url_path(root: &Path, path: &str) -> Option<PathBuf> {
     (real.starts_with(root) && real != root).then_some(real)
 }
 
+/// Returns whether to serve `path` as HTML. It is relative to the served directory.
+fn is_page(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    let is_node_file = path.components().any(|part| part.as_os_str() == "nodes");
+    HTML_FILE_NAMES.contains(&&*name) && !is_node_file
+}
+
 /// Returns the content type and security policy headers for `path`, which is relative to the served
 /// directory.
 fn content_headers(path: &Path) -> HeaderMap {
-    let name = path.file_name().unwrap_or_default().to_string_lossy();
-    let is_node_file = path.components().any(|part| part.as_os_str() == "nodes");
-    let (kind, policy) = match HTML_FILE_NAMES.contains(&&*name) && !is_node_file {
+    let (kind, policy) = match is_page(path) {
         true => ("text/html; charset=utf-8", PAGE_POLICY),
         false => ("text/plain; charset=utf-8", "default-src 'none'"),
     };

@@ -12,8 +12,11 @@ use rashomon_report::internal::summary::entry::BUG_REPORT_FILE;
 use rashomon_report::internal::summary::home_page::render;
 
 use super::index::Index;
+use super::links::linked;
 use super::summaries;
 use crate::compare::DATA_FILE;
+
+const HOME_PAGE: &str = "index.html";
 
 /// Writes the home page of the runs in `root` to `site`, and copies the files that it links to.
 /// Returns the number of runs.
@@ -21,7 +24,7 @@ use crate::compare::DATA_FILE;
 /// # Errors
 /// Fails if a file cannot be read or written.
 pub(crate) fn write(root: &Path, site: &Path) -> io::Result<usize> {
-    let page = site.join("index.html");
+    let page = site.join(HOME_PAGE);
     OutputKind::Page.check(&page)?;
     let is_site = page.is_file();
     // Copying a file onto itself would empty it.
@@ -45,16 +48,21 @@ pub(crate) fn write(root: &Path, site: &Path) -> io::Result<usize> {
         {
             if file.is_file() && !file.is_symlink() {
                 let copy = to.path().join(file.file_name().unwrap_or_default());
+                let mut contents = fs::read(file)?;
+                if *file == from.report() {
+                    let page = String::from_utf8_lossy(&contents).into_owned();
+                    contents = linked(page, root, Path::new(run), HOME_PAGE).into_bytes();
+                }
                 // An existing `index.html` shows that this directory is an earlier export, whose
                 // files may be overwritten. An interrupted export has none, so also accept a file
-                // that is identical to its source.
-                let is_ours = || is_site || fs::read(&copy).ok() == fs::read(file).ok();
+                // that already has these contents.
+                let is_ours = || is_site || fs::read(&copy).is_ok_and(|found| found == contents);
                 if let Some(refusal) =
                     output::overwrite_error(&copy, "a file from an earlier --site export", is_ours)
                 {
                     return Err(output::already_exists_error(refusal));
                 }
-                text_file::replace(&copy, fs::read(file)?)?;
+                text_file::replace(&copy, contents)?;
             }
         }
     }
@@ -62,7 +70,7 @@ pub(crate) fn write(root: &Path, site: &Path) -> io::Result<usize> {
     for name in home.campaigns.iter().map(|campaign| &campaign.run) {
         let Some(summary) = summaries::page(&root.join(name)) else { continue };
         let file = site.join(name).join(summaries::PAGE_NAME);
-        OutputKind::Page.write(&file, summary)?;
+        OutputKind::Page.write(&file, linked(summary, root, Path::new(name), HOME_PAGE))?;
     }
     OutputKind::Page.write(&page, render(&home, false))?;
     Ok(home.runs.len())

@@ -7,16 +7,18 @@ use anyhow::{Context, anyhow};
 use rashomon_campaign::internal::runner::page::render_page;
 use rashomon_campaign::internal::runner::reported::applied_issues;
 use rashomon_campaign::internal::runner::stored::Stored;
+use rashomon_harness::internal::text::figures::{count, many};
 use rashomon_report::internal::comparison::page;
+use rashomon_report::internal::run::html::navigation::COMPARISON_PAGE;
 use rashomon_report::internal::summary::SummaryView;
 use rashomon_report::internal::summary::campaign::short;
+use rashomon_report::internal::summary::figures::Runs;
 use rashomon_report::internal::summary::home::Campaign;
-use rashomon_report::internal::summary::page::Stage;
+use rashomon_report::internal::summary::stage::Stage;
 use rashomon_search::campaign::log::Loaded;
 use rashomon_search::campaign::summary::Summary;
 use rashomon_search::triage::record::Ending;
 
-use crate::compare;
 use crate::compare::saved::SavedComparison;
 use crate::compare::setup::Setup;
 
@@ -53,53 +55,107 @@ pub(super) fn logs_in(directory: &Path) -> Vec<PathBuf> {
     if is_one_plan { shards } else { Vec::new() }
 }
 
+/// Returns how far the command that writes `directory` has got.
+pub(super) fn stage_of(directory: &Path) -> Stage {
+    let logs = logs_in(directory);
+    if logs.iter().any(|log| Loaded::is_being_written(log)) {
+        return Stage::Running;
+    }
+    let is_unfinished = match read_comparison(directory) {
+        Some(Ok(SavedComparison::Logged(logged))) => {
+            (logged.lines().len() as u64) < logged.planned()
+        }
+        Some(_) => false,
+        None => logs.iter().any(|log| Loaded::has_unfinished_shard(log)),
+    };
+    if is_unfinished { Stage::Interrupted } else { Stage::Finished }
+}
+
 /// Returns the row of `directory`, which is called `run` and last changed at `at`. If its files cannot
 /// be read, the row says why.
 pub(super) fn row(run: &str, at: u64, directory: &Path) -> Campaign {
+    let stage = stage_of(directory);
     let without_seeds = |verdict, sentence| Campaign {
         run: run.to_owned(),
         at,
         verdict,
+        stage,
         sentence,
         first: 0,
         rows: Vec::new(),
         kinds: Vec::new(),
     };
+    let with_progress = |title: &str, progress: String| match stage {
+        Stage::Running => format!("{title}, {progress} so far"),
+        Stage::Interrupted => format!("{title}, stopped after {progress}"),
+        Stage::Finished => title.to_owned(),
+    };
     let row = match read_comparison(directory) {
-        Some(saved) => saved.map(|saved| without_seeds(saved.verdict().into(), saved.title())),
-        None => read_campaign(directory).map(|(stored, summary, view)| Campaign {
-            verdict: view.verdict,
-            sentence: format!("{}: {}; {}", view.title, view.headline, view.sentence),
-            ..Campaign::of(run.to_owned(), at, &stored.plan, &stored.records(), &summary)
+        Some(saved) => saved.map(|saved| {
+            without_seeds(
+                saved.verdict().into(),
+                with_progress(&saved.title(), progress_of(&saved)),
+            )
+        }),
+        None => read_campaign(directory, stage).map(|(stored, summary, view)| {
+            let progress = Runs::new(&stored.plan, &stored.runs(), directory).progress();
+            let title = with_progress(&view.title, progress);
+            Campaign {
+                verdict: view.verdict,
+                stage,
+                sentence: format!("{title}: {}; {}", view.headline, view.sentence),
+                ..Campaign::of(run.to_owned(), at, &stored.plan, &stored.records(), &summary)
+            }
         }),
     };
     row.unwrap_or_else(|error| without_seeds(Ending::Unknown, short(&error.to_string())))
 }
 
+/// Returns how many runs of a comparison have ended, as in `1 of 2 runs`.
+fn progress_of(saved: &SavedComparison) -> String {
+    match saved {
+        SavedComparison::Logged(logged) => {
+            format!("{} of {}", count(logged.lines().len()), many(logged.planned() as usize, "run"))
+        }
+        SavedComparison::Unlogged(_) => String::new(),
+    }
+}
+
 /// Returns the page of `directory`.
 pub(super) fn page(directory: &Path) -> Option<String> {
+    let stage = stage_of(directory);
     if let Some(saved) = read_comparison(directory) {
-        let file = Some(directory.join(compare::PAGE_FILE)).filter(|page| !page.is_symlink());
+        let file = Some(directory.join(COMPARISON_PAGE)).filter(|page| !page.is_symlink());
         let written = || fs::read_to_string(file.as_ref()?).ok();
-        let rebuilt =
-            || Some(page::render(&saved.as_ref().ok()?.rebuild(directory).ok()?, directory));
+        let rebuilt = || {
+            let saved = saved.as_ref().ok()?;
+            let note = stage.note(&progress_of(saved));
+            Some(page::render(&saved.rebuild(directory).ok()?, directory, note))
+        };
+        let progress =
+            |saved: &SavedComparison| stage.progress_page(&saved.title(), &progress_of(saved));
         // A log may have grown since the page was written. Without one, rebuilding may simulate.
-        return match saved {
-            Ok(SavedComparison::Logged(_)) => rebuilt().or_else(written),
+        return match (&saved, stage) {
+            (Ok(saved), Stage::Running) => Some(progress(saved)),
+            (Ok(saved), Stage::Interrupted) => rebuilt().or_else(|| Some(progress(saved))),
+            (Ok(SavedComparison::Logged(_)), _) => rebuilt().or_else(written),
             _ => written().or_else(rebuilt),
         };
     }
-    let (stored, _, view) = read_campaign(directory).ok()?;
-    Some(render_page(directory, &view, &stored, Stage::Finished))
+    let (stored, _, view) = read_campaign(directory, stage).ok()?;
+    Some(render_page(directory, &view, &stored, stage))
 }
 
-fn read_campaign(directory: &Path) -> anyhow::Result<(Stored, Summary, SummaryView)> {
+fn read_campaign(directory: &Path, stage: Stage) -> anyhow::Result<(Stored, Summary, SummaryView)> {
     let directories = logs_in(directory);
     let mut loaded = Loaded::read(directories.first().context("the logs are gone")?)?;
     for shard in &directories[1..] {
         loaded.add(Loaded::read(shard)?).map_err(|plans| anyhow!(plans.join(" differs from ")))?;
     }
     let (stored, mut summary) = Stored::read_all(loaded, &directories, applied_issues(directory)?)?;
+    if stage == Stage::Running {
+        summary.forget_remaining_runs();
+    }
     let view = stored.view(&mut summary, &directories, directory);
     Ok((stored, summary, view))
 }

@@ -112,9 +112,14 @@ impl Browser {
             self.call(&format!("{domain}.enable"), &json!({}));
         }
         self.set_width(VIEWPORT.0);
-        let offline =
-            json!({"offline": true, "latency": 0, "downloadThroughput": 0, "uploadThroughput": 0});
-        self.call("Network.emulateNetworkConditions", &offline);
+        self.set_offline(true);
+    }
+
+    fn set_offline(&mut self, is_offline: bool) {
+        let network = json!({
+            "offline": is_offline, "latency": 0, "downloadThroughput": -1, "uploadThroughput": -1,
+        });
+        self.call("Network.emulateNetworkConditions", &network);
     }
 
     pub(crate) fn set_width(&mut self, width: u32) {
@@ -158,7 +163,17 @@ impl Browser {
 
     /// Opens a file and waits until it has loaded.
     pub(crate) fn show(&mut self, page: &Path) {
-        let url = format!("file://{}", page.display());
+        self.navigate(&format!("file://{}", page.display()));
+    }
+
+    /// Opens `path` at a server on this machine, and waits until it has loaded.
+    pub(crate) fn visit(&mut self, port: u16, path: &str) {
+        self.set_offline(false);
+        self.navigate("about:blank");
+        self.navigate(&format!("http://127.0.0.1:{port}/{path}"));
+    }
+
+    fn navigate(&mut self, url: &str) {
         let response = self.call("Page.navigate", &json!({"url": url}));
         assert!(response.get("errorText").is_none(), "{response}");
         self.wait_for("document.readyState === 'complete'");
@@ -202,6 +217,21 @@ impl Browser {
         }
     }
 
+    /// Replaces the text of the input `selector`, as typing does.
+    pub(crate) fn fill(&mut self, selector: &str, text: &str) {
+        self.evaluate(&format!(
+            "(() => {{ const input = document.querySelector({selector:?}); input.value = {text:?}; \
+             input.dispatchEvent(new Event('input')); }})()"
+        ));
+        self.wait_for_frame();
+    }
+
+    /// Returns the text of the first element that matches `selector`.
+    pub(crate) fn text(&mut self, selector: &str) -> String {
+        let text = self.evaluate(&format!("document.querySelector({selector:?}).textContent"));
+        text.as_str().expect("text").to_owned()
+    }
+
     /// Presses and releases a key, given by name, such as `Escape`.
     pub(crate) fn press(&mut self, key: &str) {
         for kind in ["keyDown", "keyUp"] {
@@ -240,7 +270,7 @@ impl Browser {
     }
 
     /// Scrolls the mouse wheel near the top edge of an element. Negative `pixels` scroll up.
-    pub(crate) fn wheel(&mut self, selector: &str, pixels: f64) {
+    pub(crate) fn wheel(&mut self, selector: &str, pixels: f64, with_control: bool) {
         // Hit testing uses the painted frame, not the DOM.
         self.wait_for_frame();
         let position = self.evaluate(&format!(
@@ -252,7 +282,10 @@ impl Browser {
             (0.0..f64::from(VIEWPORT.1)).contains(&y),
             "{selector} is outside the viewport: {position}"
         );
-        let event = json!({"type": "mouseWheel", "x": x, "y": y, "deltaX": 0, "deltaY": pixels});
+        let event = json!({
+            "type": "mouseWheel", "x": x, "y": y, "deltaX": 0, "deltaY": pixels,
+            "modifiers": if with_control { 2 } else { 0 },
+        });
         self.call("Input.dispatchMouseEvent", &event);
     }
 
@@ -293,7 +326,7 @@ impl Browser {
             Some("Network.requestWillBeSent") => &parameters["request"]["url"],
             _ => return,
         };
-        let local = ["file:", "data:", "about:"];
+        let local = ["file:", "data:", "about:", "http://127.0.0.1:"];
         let is_local = |url: &str| local.iter().any(|scheme| url.starts_with(scheme));
         if !problem.as_str().is_some_and(is_local) {
             self.problems.push(problem.to_string());

@@ -7,6 +7,7 @@ pub(crate) mod certificates;
 mod prerequisites;
 mod printed_paths;
 pub(crate) mod releases;
+pub(crate) mod server;
 pub(crate) mod terminal;
 
 use std::fs;

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use rashomon_harness::internal::run::virtual_time::VirtualTime;
 use rashomon_report::internal::summary::campaign as report;
-use rashomon_report::internal::summary::page::Stage;
+use rashomon_report::internal::summary::stage::Stage;
 use rashomon_search::campaign::earlier_runs::EarlierRuns;
 use rashomon_search::campaign::log::{Loaded, Log};
 use rashomon_search::campaign::plan::{Plan, Shard};
@@ -163,7 +163,8 @@ impl<'a> Campaign<'a> {
 
     /// Executes the runs that have no verdict yet, minimises their violations, and saves the summary.
     pub fn run(self, environment: Environment<'a>) -> anyhow::Result<CampaignResult> {
-        let Campaign { settings, output } = self;
+        // The log stays locked until the summary is saved, which shows that the campaign is running.
+        let Campaign { settings, mut output } = self;
         let CampaignSettings { jobs, plan, known, short_command, .. } = settings;
         let shard = settings.shard;
         let directory = output.as_ref().map(|output| output.directory);
@@ -175,7 +176,7 @@ impl<'a> Campaign<'a> {
         executor.virtual_time.clone_from(&settings.virtual_time);
 
         let mut uncounted = Vec::new();
-        let ShardRuns { lines, omitted, written } = match output {
+        let ShardRuns { lines, omitted, written } = match &mut output {
             Some(Output { directory, log, earlier_runs }) => {
                 uncounted = earlier_runs.uncounted_violations(plan);
                 let earlier = Loaded::lines(directory)?;

@@ -66,8 +66,8 @@ pub struct ShardRuns {
 }
 
 /// The log of a shard in progress, and the lines of the runs that have finished since it was opened.
-struct Output {
-    log: Option<Log>,
+struct Output<'a> {
+    log: Option<&'a mut Log>,
     lines: Vec<Line>,
     omitted: Omitted,
     written: Result<(), LogError>,
@@ -108,7 +108,7 @@ impl<'a> CampaignExecutor<'a> {
         &self,
         plan: &Plan,
         shard: Shard,
-        log: Option<Log>,
+        log: Option<&mut Log>,
         mut earlier: Vec<Line>,
     ) -> ShardRuns {
         let directories = [self.directory.to_owned()];
@@ -311,8 +311,8 @@ mod tests {
         let limits = CampaignLimits { jobs: 1, ..CampaignLimits::for_campaign(Mode::Live) };
         let executor =
             CampaignExecutor::new(directory, &jobs, limits, KnownIssues::default(), environment);
-        let (log, _) = Log::open(directory, &plan, Shard::WHOLE).unwrap();
-        executor.run_shard(&plan, Shard::WHOLE, Some(log), earlier.map(Line::from).into())
+        let (mut log, _) = Log::open(directory, &plan, Shard::WHOLE).unwrap();
+        executor.run_shard(&plan, Shard::WHOLE, Some(&mut log), earlier.map(Line::from).into())
     }
 
     #[test]

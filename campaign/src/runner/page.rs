@@ -9,9 +9,10 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use rashomon_harness::internal::text::text_file;
+use rashomon_report::internal::run::html::navigation::CAMPAIGN_PAGE;
 use rashomon_report::internal::summary::SummaryView;
 use rashomon_report::internal::summary::figures::Runs;
-use rashomon_report::internal::summary::page::Stage;
+use rashomon_report::internal::summary::stage::Stage;
 use rashomon_search::campaign::entries_file::{ENTRIES_FILE, update_entries_file};
 use rashomon_search::campaign::log::Loaded;
 use rashomon_search::campaign::plan::{Plan, Shard};
@@ -20,8 +21,6 @@ use rashomon_search::triage::known::KnownIssues;
 use super::stored::Stored;
 use crate::output::OutputKind;
 
-/// Name of the page in the directory of a campaign or hunt.
-pub const PAGE_FILE: &str = "index.html";
 /// Name of the copy of the known issues with which the page was written. `rashomon report` needs them
 /// to reach the same verdict.
 pub const APPLIED_ISSUES_FILE: &str = "applied-known-issues.toml";
@@ -38,7 +37,7 @@ pub fn write_page(
     stored: &Stored,
     stage: Stage,
 ) -> io::Result<PathBuf> {
-    let path = directory.join(PAGE_FILE);
+    let path = directory.join(CAMPAIGN_PAGE);
     OutputKind::Page.check(&path)?;
     update_entries_file(&directory.join(APPLIED_ISSUES_FILE), &[stored.known.text()], None)?;
     let page = render_page(directory, view, stored, stage);
@@ -120,9 +119,7 @@ impl RunningPage<'_> {
         let loaded = Loaded::empty(self.plan.clone());
         let (stored, mut summary) =
             Stored::read(loaded, &[self.directory.to_owned()], self.known.clone())?;
-        // The remaining runs are neither missing nor left out.
-        summary.missing.clear();
-        summary.planned = summary.counts.runs();
+        summary.forget_remaining_runs();
         let view = stored.view(&mut summary, &[self.directory.to_owned()], self.directory);
         write_page(self.directory, &view, &stored, Stage::Running)?;
         Ok(())

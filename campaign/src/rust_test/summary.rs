@@ -12,6 +12,7 @@ use rashomon_harness::run::run_dir::RunDir;
 use rashomon_report::internal::document::look::{Detail, Look};
 use rashomon_report::internal::document::styled::Styled;
 use rashomon_report::internal::run::bug_report::logs::last_distinct_lines;
+use rashomon_report::internal::run::html::navigation::CAMPAIGN_PAGE;
 use rashomon_report::internal::run::terminal::run_summary::printable;
 use rashomon_report::internal::summary::campaign as report;
 use rashomon_report::internal::summary::hunt::reproduction_rate;
@@ -24,7 +25,7 @@ use super::arguments::Arguments;
 use crate::output::OutputKind;
 use crate::runner::campaign::{CampaignResult, CampaignSettings};
 use crate::runner::jobs::Job;
-use crate::runner::page::{PAGE_FILE, save_entries, write_page};
+use crate::runner::page::{save_entries, write_page};
 use crate::runner::reported::find_run;
 
 /// The number of log lines that precede a violation in the summary.
@@ -57,7 +58,7 @@ pub(super) fn summarise(
             stage,
         ) {
             Ok(path) => view.page_path = Some(path),
-            Err(error) => parts.push(format!("warning: cannot write {PAGE_FILE}: {error}")),
+            Err(error) => parts.push(format!("warning: cannot write {CAMPAIGN_PAGE}: {error}")),
         }
     } else {
         let _ = fs::remove_dir_all(directory);

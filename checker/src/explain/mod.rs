@@ -226,7 +226,10 @@ pub(crate) fn explain<S: Specification>(
         also_violated: also_violated.iter().copied().map(key_name).collect(),
         sentence: String::new(),
     };
-    let caveats = Caveats { has_unlisted_states, omits_observed_updates };
+    let has_only_overwrites = calls.iter().all(|Call { operation, .. }| {
+        specification.is_read(operation) || specification.overwrites(operation)
+    });
+    let caveats = Caveats { has_unlisted_states, omits_observed_updates, has_only_overwrites };
     explanation.sentence = match &shortage {
         Some(shortage) => sentence::of_count(&explanation, shortage, history),
         None => sentence::sentence(&explanation, caveats),

@@ -14,6 +14,8 @@ pub(super) struct Caveats {
     pub(super) has_unlisted_states: bool,
     /// Whether the counterexample lacks updates that explain parts of its results.
     pub(super) omits_observed_updates: bool,
+    /// Whether each update replaces the whole state, so that a state is the value of one update.
+    pub(super) has_only_overwrites: bool,
 }
 
 /// Describes the operation that cannot be linearized, why its result is impossible, and which
@@ -21,7 +23,15 @@ pub(super) struct Caveats {
 pub(super) fn sentence(explanation: &Explanation, caveats: Caveats) -> String {
     let formatter = SentenceBuilder { explanation };
     let mut sentence = formatter.describe_violation();
-    sentence += &formatter.describe_expected_results(caveats.has_unlisted_states);
+    let Explanation { states, legal, .. } = explanation;
+    let is_shown = |state: &&String| !caveats.has_only_overwrites || formatter.shows_state(state);
+    let shown: Vec<String> = states.iter().filter(is_shown).cloned().collect();
+    if shown.len() == states.len() {
+        sentence +=
+            &formatter.describe_expected_results(states, legal, caveats.has_unlisted_states);
+    } else if legal == states {
+        sentence += &formatter.describe_expected_results(&shown, &shown, true);
+    }
     if caveats.omits_observed_updates && explanation.minimal.len() > 1 {
         sentence += " The counterexample omits other updates that its operations observed, because \
                      they do not affect the violation.";
@@ -83,10 +93,9 @@ pub(super) fn brief(explanation: &Explanation) -> String {
 }
 
 impl Explanation {
-    /// Returns [`Self::brief`] as a sentence, followed by a valid result.
-    pub fn headline(&self) -> String {
-        let expected = SentenceBuilder { explanation: self }.describe_expected_results(true);
-        format!("{}.{expected}", self.brief())
+    /// Returns what [`Self::key`] names. The elements of a set are checked one by one.
+    pub fn key_noun(&self) -> &'static str {
+        if self.model == "set" { "element" } else { "key" }
     }
 
     /// Like [`Self::sentence`], for a key whose earlier operations the online checker has
@@ -100,7 +109,7 @@ impl Explanation {
                 format!(
                     "{}, but the key could not have held that value at that point.{}",
                     formatter.describe_failing_operation(),
-                    formatter.describe_expected_results(true)
+                    formatter.describe_expected_results(&self.states, &self.legal, true)
                 )
             }
             _ => self.sentence().to_owned(),
@@ -121,7 +130,8 @@ impl SentenceBuilder<'_> {
     /// Describes the operation that cannot be linearized, prefixed by its key if it has one.
     fn describe_failing_operation(&self) -> String {
         let Explanation { key, operation, .. } = self.explanation;
-        let key = key.as_ref().map_or(String::new(), |key| format!("key {key}: "));
+        let noun = self.explanation.key_noun();
+        let key = key.as_ref().map_or(String::new(), |key| format!("{noun} {key}: "));
         format!("{key}{}", self.describe_operation(*operation))
     }
 
@@ -144,7 +154,8 @@ impl SentenceBuilder<'_> {
             Cause::StaleRead => self.describe_stale_read(),
             Cause::LostUpdate if self.has_role(Role::Missed) => {
                 let missed = self.describe_role(Role::Missed);
-                format!("but an update was lost: {missed} before the read was invoked")
+                let noun = self.failing_noun();
+                format!("but an update was lost: {missed} before the {noun} was invoked")
             }
             Cause::LostUpdate if self.has_role(Role::Newer) => {
                 let newer = self.describe_role(Role::Newer);
@@ -220,14 +231,18 @@ impl SentenceBuilder<'_> {
         }
     }
 
-    /// Explains a stale read or compare-and-set.
-    fn describe_stale_read(&self) -> String {
+    /// Returns a noun for the operation that cannot be linearized.
+    fn failing_noun(&self) -> &str {
+        const NOUNS: [&str; 8] =
+            ["cas", "delete", "put", "write", "append", "list", "add", "remove"];
         let Explanation { operation, operations, .. } = self.explanation;
         let failing = operations.iter().find(|record| record.id == *operation);
-        let function = failing.map(|record| &*record.f);
-        let noun = function
-            .filter(|f| matches!(*f, "cas" | "delete" | "put" | "write" | "append" | "list"))
-            .unwrap_or("read");
+        failing.map(|record| &*record.f).filter(|f| NOUNS.contains(f)).unwrap_or("read")
+    }
+
+    /// Explains a stale read or compare-and-set.
+    fn describe_stale_read(&self) -> String {
+        let noun = self.failing_noun();
         let newer = self.describe_newer_operations();
         let before = [Role::Made, Role::Saw].map(|role| self.describe_role(role));
         let before: Vec<String> = before.into_iter().filter(|clause| !clause.is_empty()).collect();
@@ -241,10 +256,28 @@ impl SentenceBuilder<'_> {
         )
     }
 
-    /// Returns a sentence that lists the states or results that would have been valid, preceded by
-    /// a space. Empty if there is nothing to add. With `is_partial`, it does not rule out others.
-    fn describe_expected_results(&self, is_partial: bool) -> String {
-        let Explanation { legal, states, cause, minimal, .. } = self.explanation;
+    /// Returns whether a reader finds `state` in the counterexample: after one of its steps, or as the
+    /// value that one of its operations writes. Without steps, that is unknown and assumed.
+    fn shows_state(&self, state: &str) -> bool {
+        let Explanation { order, operations, .. } = self.explanation;
+        let writes = |record: &OperationRecord| match &*record.f {
+            "cas" => record.input.ends_with(&format!(" {state}]")),
+            _ => abbreviate_value(&record.input) == state,
+        };
+        order.is_empty()
+            || order.iter().any(|step| step.state == state)
+            || operations.iter().any(writes)
+    }
+
+    /// Returns a sentence that lists the `states` or the `legal` results, preceded by a space. Empty if
+    /// there is nothing to add. With `is_partial`, it does not rule out others.
+    fn describe_expected_results(
+        &self,
+        states: &[String],
+        legal: &[String],
+        is_partial: bool,
+    ) -> String {
+        let Explanation { cause, minimal, .. } = self.explanation;
         let (must, would) = if is_partial { ("could", "could") } else { ("must", "would") };
         let failing =
             self.explanation.operations.iter().find(|it| it.id == self.explanation.operation);

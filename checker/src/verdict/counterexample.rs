@@ -77,6 +77,9 @@ pub struct OperationLine {
     pub node: Option<String>,
     /// Whether the operation is ok, failed or indeterminate.
     pub outcome: Outcome,
+    /// The reason why the operation failed or is indeterminate, if it was recorded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
     /// Invocation time in nanoseconds from the start of the run, if it was recorded.
     pub from_ns: Option<u64>,
     /// The completion time, or `None` if it is unknown.
@@ -124,6 +127,7 @@ impl OperationLine {
             label: abbreviate_message(label),
             node: operation.answered_by().map(str::to_owned),
             outcome,
+            error: operation.error().map(|error| abbreviate_message(error.name())),
             from_ns: operation.call_time(),
             to_ns: operation.return_time().filter(|_| known),
             call: operation.call(),

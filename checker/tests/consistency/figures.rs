@@ -291,14 +291,13 @@ fn violation_messages_name_the_operations_and_their_lines() {
         "process 2 read nothing from x (line 8), but the initial value was overwritten by the \
          write of 1 to x, which happens before this read: process 1 wrote 1 to x (line 2) and \
          then wrote 1 to y (line 4); process 1 wrote 1 to y (line 4), which process 2 observed \
-         (line 6); process 2 read 1 from y (line 6) and then read nothing from x (line 8) \
-         (WriteCOInitRead)"
+         (line 6); process 2 read 1 from y (line 6) and then read nothing from x (line 8)"
     );
     assert_eq!(
         of("coherence of reads", Guarantee::CausalConvergence),
         "these ordering constraints form a cycle: process 3 read 2 (line 8) after the write of \
          1, so 1 must be older than 2; process 4 read 1 (line 12) after the write of 2, so 2 \
-         must be older than 1 (CyclicCF)"
+         must be older than 1"
     );
 }
 

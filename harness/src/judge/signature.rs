@@ -96,6 +96,8 @@ impl fmt::Display for Signature {
                 None => write!(f, "{cause} violated"),
             };
         }
-        write!(f, "{cause} ({})", self.guarantee)
+        let is_adjective =
+            ["linearizable", "serializable"].iter().any(|it| self.guarantee.ends_with(it));
+        write!(f, "{cause} ({}{})", if is_adjective { "not " } else { "" }, self.guarantee)
     }
 }

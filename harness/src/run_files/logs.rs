@@ -116,7 +116,7 @@ pub(crate) async fn record_timestamps(directory: RunDir, origin: Instant) {
 
 /// A log that is kept in memory, and whose lines have known times.
 #[derive(Debug, Default)]
-pub(crate) struct TimedLog {
+pub struct TimedLog {
     text: String,
     /// The contents of [`TIMES_FILE`].
     times: String,
@@ -124,7 +124,7 @@ pub(crate) struct TimedLog {
 
 impl TimedLog {
     /// Appends `line`, which was logged at `time` since the start of the run.
-    pub(crate) fn push(&mut self, time: Duration, line: &str) {
+    pub fn push(&mut self, time: Duration, line: &str) {
         self.text.extend([line, "\n"]);
         self.times += &format!("{} {}\n", nanoseconds(time), self.text.len());
     }
@@ -138,7 +138,7 @@ impl TimedLog {
     ///
     /// # Errors
     /// Fails if a file cannot be written.
-    pub(crate) fn save(&self, directory: &RunDir, node: &str) -> io::Result<()> {
+    pub fn save(&self, directory: &RunDir, node: &str) -> io::Result<()> {
         if self.text.is_empty() {
             return Ok(());
         }

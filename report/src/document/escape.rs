@@ -1,40 +1,11 @@
-//! Escaping for HTML, XML and Markdown. Histories contain arbitrary text from clients and stores, so
-//! markup that is not written from a document, such as a drawing, must escape every value itself.
+//! Escaping for XML, Markdown and URLs. Histories contain arbitrary text from clients and stores. Pages
+//! are written with `maud`, which escapes HTML itself.
 
-use std::fmt::{self, Display, Write};
+use std::fmt::Display;
 use std::path::Path;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use rashomon_checker::internal::common::text::printable;
-
-/// Escapes a value for HTML content or a quoted attribute.
-pub(crate) fn escape_html<T: Display>(value: T) -> HtmlEscaped<T> {
-    HtmlEscaped(value)
-}
-
-/// A value that is HTML-escaped when displayed. See [`escape_html`].
-pub(crate) struct HtmlEscaped<T>(T);
-
-impl<T: Display> Display for HtmlEscaped<T> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(EscapingWriter(f), "{}", self.0)
-    }
-}
-
-struct EscapingWriter<'a, 'b>(&'a mut fmt::Formatter<'b>);
-
-impl Write for EscapingWriter<'_, '_> {
-    fn write_str(&mut self, text: &str) -> fmt::Result {
-        text.chars().try_for_each(|c| match c {
-            '&' => self.0.write_str("&amp;"),
-            '<' => self.0.write_str("&lt;"),
-            '>' => self.0.write_str("&gt;"),
-            '"' => self.0.write_str("&quot;"),
-            '\'' => self.0.write_str("&#39;"),
-            c => self.0.write_char(sanitise_char(c)),
-        })
-    }
-}
 
 /// Replaces control characters and bidirectional formatting characters in `text` with U+FFFD.
 pub(crate) fn replace_unsafe_chars(text: &str) -> String {
@@ -112,53 +83,16 @@ fn longest_backtick_run(text: &str) -> usize {
     text.split(|character| character != '`').map(str::len).max().unwrap_or(0)
 }
 
-/// Like [`escape_html`], but marks the text between each pair of backticks as code.
-pub(crate) fn prose_html(text: &str) -> String {
-    with_code_spans(&escape_html(text).to_string())
-}
-
-/// Replaces each pair of backticks in `html`, which must have none inside a tag, by a `code` element.
-/// Backticks between double quotes are part of a recorded value, and stay.
-pub(crate) fn with_code_spans(mut html: &str) -> String {
-    let (mut marked, mut is_quoted) = (String::new(), false);
-    while let Some((before, rest)) = html.split_once('`')
-        && let Some((code, after)) = rest.split_once('`')
-    {
-        is_quoted ^= before.replace("\\&quot;", "").matches("&quot;").count() % 2 == 1;
-        if is_quoted {
-            marked.extend([before, "`"]);
-            html = rest;
-        } else {
-            marked.extend([before, "<code>", code, "</code>"]);
-            html = after;
-        }
-    }
-    marked + html
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn backticks_mark_code_except_in_values() {
-        assert_eq!(
-            prose_html(r#"read "a`b`c`", see `x "y"`"#),
-            "read &quot;a`b`c`&quot;, see <code>x &quot;y&quot;</code>"
-        );
-    }
-
-    #[test]
-    fn markup_is_escaped() {
-        let hostile = "</script><img src=x onerror='a'>&\"\u{0}";
-        let escaped = escape_html(hostile).to_string();
-        assert_eq!(
-            escaped,
-            "&lt;/script&gt;&lt;img src=x onerror=&#39;a&#39;&gt;&amp;&quot;\u{fffd}"
-        );
-        assert_eq!(escape_html(1.5).to_string(), "1.5");
-        assert_eq!(escape_html("a\u{202e}b\n\u{7}").to_string(), "a\u{fffd}b\n\u{fffd}");
+    fn control_characters_are_replaced_or_escaped() {
         assert_eq!(escape_xml("<\u{202e}\u{0}\n"), "&lt;\\u{202e}\\u{0}\n");
-        assert_eq!(replace_unsafe_chars("<\u{202e}\u{2066}>"), "<\u{fffd}\u{fffd}>");
+        assert_eq!(
+            replace_unsafe_chars("<\u{202e}\u{2066}\n\u{7}>"),
+            "<\u{fffd}\u{fffd}\n\u{fffd}>"
+        );
     }
 }

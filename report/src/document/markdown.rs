@@ -69,7 +69,9 @@ fn write_table(table: &Table) -> String {
 
 fn inline(text: &Text) -> String {
     let write = |span: &Span| match span {
-        Span::Plain(text) | Span::Name(text) | Span::Term(text) => escape_markdown(text),
+        Span::Plain(text) | Span::Name(text) | Span::Term(text) | Span::Explained(text) => {
+            escape_markdown(text)
+        }
         Span::Code(code) => code_span(code),
         Span::Markdown(markdown) => markdown.clone(),
         Span::LineBreak => "<br>".to_owned(),
@@ -89,6 +91,7 @@ fn unstyled(text: &Text) -> String {
         | Span::Name(text)
         | Span::Code(text)
         | Span::Term(text)
+        | Span::Explained(text)
         | Span::Markdown(text) => text.clone(),
         Span::LineBreak => " ".to_owned(),
         Span::Styled(_, text) => unstyled(text),

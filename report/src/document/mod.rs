@@ -9,21 +9,25 @@
 //! | `text`, `table` | inline text and tables |
 //! | `terminal`, `markdown`, `html` | the writers |
 //! | `look`, `styled` | colours and wrapping in a terminal, and the type of text that has them |
-//! | `escape` | escaping for HTML, XML and Markdown |
+//! | `prose`, `terms` | sentences on a page, and the definitions of their terms |
+//! | `escape` | escaping for XML, Markdown and URLs |
 
 pub(crate) mod escape;
 pub(crate) mod html;
 pub mod look;
 pub mod markdown;
+pub(crate) mod prose;
 pub mod styled;
 pub mod table;
 pub mod terminal;
+pub(crate) mod terms;
 pub mod text;
 pub mod wording;
 #[cfg(test)]
 mod tests;
 
 use look::{Ink, LABEL_COLUMN_WIDTH};
+use maud::Html;
 use table::Table;
 use text::Text;
 
@@ -51,8 +55,8 @@ pub enum Block {
     Fold { summary: Text, blocks: Vec<Block> },
     /// Blocks under a heading of level 2. `id` is the target of links, and may be empty.
     Section { title: String, id: String, class: &'static str, blocks: Vec<Block> },
-    /// Trusted HTML, such as a drawing. Only a page shows it.
-    Figure(String),
+    /// HTML, such as a drawing. Only a page shows it.
+    Figure(Html),
 }
 
 /// The kind of preformatted text, which decides how it is displayed.

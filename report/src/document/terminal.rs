@@ -63,9 +63,11 @@ fn wrapped(text: &Text, look: &Look) -> Vec<String> {
 
 fn inline(text: &Text) -> String {
     let write = |span: &Span| match span {
-        Span::Plain(text) | Span::Code(text) | Span::Term(text) | Span::Markdown(text) => {
-            printable(text).into_owned()
-        }
+        Span::Plain(text)
+        | Span::Code(text)
+        | Span::Term(text)
+        | Span::Explained(text)
+        | Span::Markdown(text) => printable(text).into_owned(),
         Span::Name(name) => one_line(name),
         Span::LineBreak => " ".to_owned(),
         Span::Styled(_, text) => inline(text),

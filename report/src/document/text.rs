@@ -15,6 +15,7 @@ pub(super) enum Span {
     Name(String),
     Code(String),
     Term(String),
+    Explained(String),
     Markdown(String),
     LineBreak,
     Styled(Style, Text),
@@ -45,9 +46,14 @@ impl Text {
         Text(vec![Span::Markdown(markdown.into())])
     }
 
-    /// Returns a word that a page explains with its definition from the glossary.
+    /// Returns a word that a page links to its definition from the glossary.
     pub(crate) fn term(word: &str) -> Self {
         Text(vec![Span::Term(word.into())])
+    }
+
+    /// Returns a sentence whose jargon a page links to its definitions.
+    pub(crate) fn explained(sentence: impl Into<String>) -> Self {
+        Text(vec![Span::Explained(sentence.into())])
     }
 
     pub(crate) fn line_break() -> Self {

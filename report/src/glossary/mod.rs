@@ -79,7 +79,7 @@ const fn concatenate_subjects() -> [Topic; TOPIC_COUNT] {
 /// Looks up a term or one of its aliases. Case is ignored, and spaces, hyphens and underscores are
 /// equivalent, so `Stale read` finds `stale-read`.
 pub fn find(word: &str) -> Option<Topic> {
-    // Violations are printed as `stale read (linearizable)`, and may be pasted like that.
+    // Violations are printed as `stale read (not linearizable)`, and may be pasted like that.
     let term = normalise_term(word.split('(').next().unwrap_or(word).trim_end_matches('-'));
     find_entry(&term)
         .or_else(|| find_isolation_level(&term))

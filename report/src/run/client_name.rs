@@ -9,6 +9,6 @@ pub(crate) fn client_name(line: &OperationLine) -> String {
     match (&line.client, line.process.checked_sub(FINAL_READERS)) {
         (Some(name), _) => one_line(name),
         (None, None) => format!("process {}", line.process),
-        (None, Some(reader)) => format!("final read {}", reader + 1),
+        (None, Some(reader)) => format!("final reader {}", reader + 1),
     }
 }

@@ -155,7 +155,9 @@ impl Fact {
     /// Returns the whole fact, as a page shows it.
     pub(crate) fn row(&self) -> Row {
         let blocks = match &self.value {
-            Value::Prose(lines) => lines.iter().map(Block::line).collect(),
+            Value::Prose(lines) => {
+                lines.iter().map(|line| Block::line(Text::explained(line))).collect()
+            }
             Value::Log(lines) => vec![Block::code(CodeKind::Log, lines.join("\n"))],
             Value::Error(message) => vec![Block::code(CodeKind::Log, message)],
             Value::Diagram(proof) => vec![Block::code(CodeKind::Diagram, proof)],

@@ -17,7 +17,9 @@ use crate::document::Block;
 use crate::document::table::{Column, Table};
 use crate::document::terminal::to_plain_text;
 use crate::document::text::Text;
+use crate::document::wording::faults::kind_name;
 use crate::summary::campaign::{sentence, short};
+use crate::summary::stage::Stage;
 
 /// Status of a test run in the index of runs: still running, aborted, or finished with a verdict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -36,6 +38,9 @@ pub enum State {
 }
 
 impl State {
+    const ALL: [State; 5] =
+        [State::Running, State::Aborted, State::Violation, State::Unknown, State::Valid];
+
     /// Returns the name used for display and filtering.
     fn as_str(self) -> &'static str {
         match self {
@@ -103,13 +108,29 @@ impl Entry {
         }
     }
 
-    /// Returns `true` if each of `words` occurs in the entry's text fields or seed, ignoring case.
+    /// Returns `true` if each of `words` describes the entry, ignoring case. A verdict must be the entry's
+    /// own, a number must be whole, and one after `seed` must be the seed. `assets/rows.js` does the same.
     pub fn matches(&self, words: &[String]) -> bool {
         let Entry { run, store, workload, faults, seed, cause, why, .. } = self;
-        let state = self.state.as_str();
-        let line = format!("{run} {state} {store} {workload} {faults} {seed} {cause} {why}");
+        let names = faults.split(' ').map(kind_name).collect::<Vec<_>>().join(" ");
+        let line = format!(
+            "{run} {} {store} {workload} {faults} {names} {seed} {cause} {why}",
+            self.state.as_str()
+        );
         let line = line.to_lowercase();
-        words.iter().all(|word| line.contains(&word.to_lowercase()))
+        let text = words.join(" ").to_lowercase().replace("seed ", "seed:");
+        text.split_whitespace().all(|word| {
+            let state = State::ALL.into_iter().find(|it| it.as_str() == word.trim_end_matches('s'));
+            match (state, word.strip_prefix("seed:")) {
+                (Some(state), _) => state == self.state,
+                (_, Some(number)) => number == seed.to_string(),
+                // A longer number may be the date in a run's name.
+                _ if word.len() < 6 && word.parse::<u64>().is_ok() => {
+                    line.split(|c: char| !c.is_alphanumeric()).any(|part| part == word)
+                }
+                _ => line.contains(word),
+            }
+        })
     }
 }
 
@@ -123,6 +144,8 @@ pub struct Campaign {
     pub at: u64,
     /// The campaign's overall verdict.
     pub verdict: Ending,
+    /// How far it has got. Before the end, only a violation is a verdict.
+    pub stage: Stage,
     /// One sentence that explains the verdict.
     pub sentence: String,
     /// The lowest seed in the campaign's range of seeds.
@@ -182,6 +205,7 @@ impl Campaign {
         Campaign {
             at,
             verdict: summary.verdict,
+            stage: Stage::Finished,
             sentence: sentence(summary),
             first: plan.first,
             rows,
@@ -291,10 +315,10 @@ mod tests {
             state,
             store: "raft with stale-read".into(),
             workload: "register".into(),
-            faults: "partition".into(),
+            faults: "cut".into(),
             seed: 7,
             operations: 2_407,
-            cause: "stale read (linearizable)".into(),
+            cause: "stale read (not linearizable)".into(),
             why: "key x1: process 1 read 5".into(),
         }
     }
@@ -303,10 +327,11 @@ mod tests {
     fn runs_are_listed_in_a_table_and_filtered_by_words() {
         let (one, other) = (sample_entry("a", State::Violation), sample_entry("bb", State::Valid));
         let text = table(&[&one, &other], 1_240);
-        let line = "4 min  violation  raft with stale-read  register     7       2,407  stale read (linearizable)  a";
+        let line = "4 min  violation  raft with stale-read  register     7       2,407  stale read (not linearizable)  a";
         assert_eq!(text.lines().nth(1), Some(line), "{text}");
         let has =
             |words: &str| one.matches(&words.split(' ').map(str::to_owned).collect::<Vec<_>>());
-        assert!(has("Violation raft 7") && !has("valid paxos"));
+        assert!(has("Violation raft 7") && has("violations partition seed 7") && has("cut"));
+        assert!(!has("valid") && !has("paxos") && !has("seed 1") && !has("40"));
     }
 }

@@ -12,6 +12,7 @@
 //! | `outcomes` | the number of runs with each outcome, by store and workload |
 //! | `leftovers` | the notes about known issues and waived violations |
 //! | `figures` | the grid of seeds, the faults and the plots on a page |
+//! | `stage` | how far a command has got |
 //! | `terminal`, `markdown`, `page` | the order of the parts in each output |
 
 mod brief;
@@ -27,6 +28,7 @@ pub(crate) mod leftovers;
 mod markdown;
 pub(crate) mod outcomes;
 pub mod page;
+pub mod stage;
 pub(crate) mod tally;
 mod terminal;
 #[cfg(test)]

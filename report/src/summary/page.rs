@@ -3,6 +3,7 @@
 
 use std::path::{Path, PathBuf};
 
+use maud::html;
 use rashomon_checker::VerdictKind;
 use rashomon_harness::internal::text::figures::count;
 use rashomon_harness::results::Results;
@@ -16,12 +17,15 @@ use super::figures::faults::Faults;
 use super::figures::performance::Performance;
 use super::figures::seeds::Grid;
 use super::outcomes::OutcomeGrid;
+use super::stage::{Stage, summary_page};
 use super::{SummaryView, Topic};
+use crate::document::html::{inline, is_empty};
 use crate::document::text::Text;
 use crate::document::wording::properties;
 use crate::document::{Block, CodeKind};
 use crate::run::html::excerpt::Excerpt;
 use crate::run::html::frame::Frame;
+use crate::run::html::markup::json_block;
 use crate::run::html::plots::fault_bands::svg_definitions;
 use crate::summary::campaign::short;
 
@@ -29,17 +33,6 @@ use crate::summary::campaign::short;
 const DRAWINGS_MAX: usize = 30;
 /// Number of guarantees, or of faults that were never tested, that the top of the page names.
 const NAMES_MAX: usize = 4;
-
-/// How far a campaign or hunt has got when its page is written.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Stage {
-    /// More runs will follow, so the page reloads itself.
-    Running,
-    /// A signal or an error ended it early.
-    Interrupted,
-    /// It ran to its end or to one of its limits.
-    Finished,
-}
 
 impl SummaryView {
     /// Renders the summary as a page without the figures of its runs. Its links are relative to the
@@ -89,7 +82,7 @@ impl SummaryView {
             "faults" => !fault_blocks.is_empty(),
             _ => !performance.blocks.is_empty(),
         };
-        let mut blocks = Vec::from_iter(stage_note(stage, runs));
+        let mut blocks = Vec::from_iter(stage.note(&runs.progress()));
         if stage == Stage::Finished || !runs.is_empty() {
             blocks.extend([self.lead(), key_figures(runs, &faults, &has_section), self.remarks()]);
         }
@@ -105,24 +98,22 @@ impl SummaryView {
 
     /// Before the end, only a violation is a verdict.
     fn framed(&self, blocks: &[Block], grid: Option<&Grid>, stage: Stage) -> String {
-        let (word, verdict) = match stage {
-            _ if self.verdict == Ending::Violation => (self.verdict.as_str(), self.verdict_kind()),
-            Stage::Running => ("IN PROGRESS", VerdictKind::Unknown),
-            Stage::Interrupted => ("INTERRUPTED", VerdictKind::Unknown),
-            Stage::Finished => (self.verdict.as_str(), self.verdict_kind()),
+        let (word, verdict) = match stage.word().filter(|_| self.verdict != Ending::Violation) {
+            Some(word) => (word, VerdictKind::Unknown),
+            None => (self.verdict.as_str(), self.verdict_kind()),
         };
         let about = match self.extent.contains(&self.title) {
             true => Text::from(&self.extent),
             false => Text::from(&self.title) + Text::line_break() + Text::classed("", &self.extent),
         };
         let frame = Frame {
-            title: &format!("{word} · {}", self.title),
             verdict,
-            heading: word,
-            about,
-            class: "summary",
+            heading: html! { (word) },
+            about: inline(&about),
+            class: Some("summary"),
         };
-        frame.around_summary(blocks, grid)
+        let data = grid.map(|grid| json_block("summary", grid));
+        summary_page(&format!("{word} · {}", self.title), frame, blocks, data)
     }
 
     fn lead(&self) -> Block {
@@ -216,27 +207,6 @@ fn gist(note: &Entry) -> String {
     }
 }
 
-/// Returns a note that the results are incomplete, if they are.
-fn stage_note(stage: Stage, runs: &Runs<'_>) -> Option<Block> {
-    let progress = runs.progress();
-    let text = match stage {
-        // The script reloads a page that has the class `written`, and adds the time.
-        Stage::Running => {
-            Text::strong("In progress: ")
-                + format!("{progress} so far. This page reloads itself. ")
-                + Text::classed("written", "")
-        }
-        Stage::Interrupted => {
-            Text::strong("Interrupted ")
-                + format!("after {progress}. To resume, repeat the command with this directory as ")
-                + Text::code("--out")
-                + "."
-        }
-        Stage::Finished => return None,
-    };
-    Some(Block::Paragraph { text, class: "stage-note" })
-}
-
 /// Returns a line that sums up what was tested, with links to the sections that say more.
 fn key_figures(runs: &Runs<'_>, faults: &Faults, has_section: &dyn Fn(&str) -> bool) -> Block {
     let figure = |label: &str, section: &str, value: String| {
@@ -289,9 +259,9 @@ fn explained(facts: &[&Fact], excerpt: Option<Excerpt>) -> Vec<Block> {
     let rows = |facts: &[&Fact]| Block::rows(facts.iter().map(|fact| fact.row()));
     let position = facts.iter().position(|fact| fact.is_counterexample());
     let Some((position, excerpt)) = position.zip(excerpt) else { return vec![rows(facts)] };
-    let Excerpt { cause, drawing, crash_points } = excerpt;
-    let rest = position + usize::from(!drawing.is_empty());
-    let figure = Block::Figure([cause, drawing, crash_points].concat());
+    let Excerpt { drawing, cause } = excerpt;
+    let rest = position + usize::from(!is_empty(&drawing));
+    let figure = Block::Figure(html! { (drawing) (cause) });
     vec![rows(&facts[..position]), figure, rows(&facts[rest..])]
 }
 

@@ -13,6 +13,7 @@
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use rashomon_harness::internal::directory::run_dir::create_output_directory;
 use rashomon_harness::internal::migrate;
@@ -135,10 +136,8 @@ impl Log {
         }
         let file = OpenOptions::new().read(true).append(true).create(true).open(&path);
         let mut file = file.map_err(io_error(&path))?;
-        match file.try_lock() {
-            Err(TryLockError::WouldBlock) => return Err(LogError::Busy(path)),
-            // Some network file systems do not support locking.
-            Ok(()) | Err(TryLockError::Error(_)) => {}
+        if !lock_for_writing(&file) {
+            return Err(LogError::Busy(path));
         }
         truncate_torn_line(&mut file).map_err(io_error(&path))?;
         let earlier = stored.as_ref().map_or(Vec::new(), |stored| stored.bases.clone());
@@ -177,6 +176,20 @@ impl Log {
             .write_all(format!("{line}\n").as_bytes())
             .map_err(|error| LogError::File(self.path.clone(), error))
     }
+}
+
+/// Locks a log. Returns `false` if another command is writing it.
+fn lock_for_writing(log: &File) -> bool {
+    // `Loaded::is_being_written` holds the lock for a moment.
+    const ATTEMPTS: usize = 10;
+    for _ in 0..ATTEMPTS {
+        match log.try_lock() {
+            Err(TryLockError::WouldBlock) => std::thread::sleep(Duration::from_millis(20)),
+            // Some network file systems do not support locking.
+            Ok(()) | Err(TryLockError::Error(_)) => return true,
+        }
+    }
+    false
 }
 
 /// Truncates an unterminated last line, left by a writer that was killed.
@@ -239,6 +252,28 @@ impl Loaded {
     /// Returns whether `directory` holds a campaign.
     pub fn is_in(directory: &Path) -> bool {
         directory.join(PLAN_FILE).exists()
+    }
+
+    /// Returns whether a command is running the campaign in `directory`, and so has locked a log.
+    pub fn is_being_written(directory: &Path) -> bool {
+        let is_locked = |name: &String| {
+            let path = directory.join(name);
+            let log = Some(path).filter(|path| path.is_file()).and_then(|it| File::open(it).ok());
+            log.is_some_and(|log| matches!(log.try_lock_shared(), Err(TryLockError::WouldBlock)))
+        };
+        let names = file_names(directory).unwrap_or_default();
+        names
+            .iter()
+            .filter(|name| shard_from_file_name(name, "runs", ".jsonl").is_some())
+            .any(is_locked)
+    }
+
+    /// Returns whether a shard of the campaign in `directory` has begun, but has not come to its end.
+    pub fn has_unfinished_shard(directory: &Path) -> bool {
+        let names = file_names(directory).unwrap_or_default();
+        let mut begun =
+            names.iter().filter_map(|name| shard_from_file_name(name, "runs", ".jsonl"));
+        begun.any(|shard| !summary_path(directory, shard).is_file())
     }
 
     /// Reads only the plan of the campaign in `directory`.

@@ -167,6 +167,13 @@ pub struct Summary {
 }
 
 impl Summary {
+    /// Makes this the summary of a campaign that is still running, whose remaining runs are neither
+    /// missing nor left out.
+    pub fn forget_remaining_runs(&mut self) {
+        self.missing.clear();
+        self.planned = self.counts.runs();
+    }
+
     /// Current version of the file format.
     const SCHEMA: u32 = 1;
 

@@ -251,8 +251,8 @@ mod tests {
     fn a_title_names_what_clients_saw_and_the_faults_of_the_minimised_run() {
         for (seen, needs, expected) in [
             (&[][..], None, "valid messages (invariant)"),
-            (&["stale"], None, "stale read (linearizable)"),
-            (&["stale"], Some("pause"), "stale read (linearizable) after pause"),
+            (&["stale"], None, "stale read (not linearizable)"),
+            (&["stale"], Some("pause"), "stale read (not linearizable) after pause"),
         ] {
             let lines = [
                 simulated(1, &["sense"], seen, "kill pause"),

@@ -216,7 +216,7 @@ impl Identity {
         fault_kinds::common(&self.preceding)
     }
 
-    /// Returns the symptom, the faults that it was shown to need, and the identifying log line.
+    /// Returns the symptom, the faults that it was shown to need if every run had them, and the identifying log line.
     /// `point` is a crash point that was shown to be needed.
     pub fn title(&self, point: Option<&str>) -> String {
         let worst = self.worst();
@@ -240,8 +240,14 @@ impl Identity {
         match &self.needs {
             _ if matches!(self.basis, Basis::Signature(_)) => {}
             _ if self.is_during_stop => title += " during a stop",
-            Some(needs) => title += &format!(" {}", describe_needs(needs)),
-            None => {}
+            Some(needs) if needs.is_empty() && self.preceding.iter().any(|it| !it.is_empty()) => {
+                title += ", even without faults";
+            }
+            // Other runs may have got there by other faults than the one that was minimised.
+            Some(needs) if needs.is_subset(&self.preceding_faults()) => {
+                title += &format!(" {}", describe_needs(needs));
+            }
+            Some(_) | None => {}
         }
         title.extend(point.map(|point| format!(" when a node {point}")));
         // The name of a failed command has its error.

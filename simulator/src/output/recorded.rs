@@ -9,7 +9,7 @@ use rashomon_stores::replica::NodeId;
 use rashomon_stores::witness::InvariantViolation;
 
 use crate::output::snapshots::Snapshots;
-use crate::world::messages::TimeRange;
+use crate::world::messages::{LogLine, TimeRange};
 
 /// Selects the output to record in addition to the history. None of it affects the run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -20,7 +20,7 @@ pub struct RecordOptions {
     pub node_traces: bool,
     /// If set, consistent snapshots are taken and passed to the invariant checker.
     pub snapshots: Option<Snapshots>,
-    /// If set, messages between nodes are recorded during this interval.
+    /// If set, messages between nodes are recorded during this interval, and log lines around it.
     pub messages: Option<TimeRange>,
 }
 
@@ -44,6 +44,8 @@ pub struct Recorded {
     pub recovery: Recovery,
     /// The first invariant violation, if any.
     pub breach: Option<InvariantViolation>,
+    /// The time of that violation, in nanoseconds since the start of the run.
+    pub breach_ns: Option<u64>,
     /// Network statistics.
     pub traffic: Traffic,
     /// Statistics on node faults.
@@ -64,4 +66,6 @@ pub struct Recorded {
     pub begun: Vec<usize>,
     /// The messages between nodes in time order, if requested.
     pub messages: Vec<MessageLine>,
+    /// What the nodes did around the time of those messages, in time order.
+    pub log_lines: Vec<LogLine>,
 }

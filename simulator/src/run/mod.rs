@@ -117,8 +117,7 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
             world.synchronise_clocks();
         }
         world.event_log = record.story.then(EventLog::default);
-        world.message_recorder =
-            record.messages.map(|interval| MessageRecorder { interval, messages: Vec::new() });
+        world.message_recorder = record.messages.map(MessageRecorder::new);
         if record.node_traces || record.snapshots.is_some() {
             let bug = record.snapshots.and_then(|snapshots| snapshots.bug);
             world.observe_nodes(ObserverOptions { traced: record.node_traces, bug });
@@ -187,6 +186,11 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
         let result = resumed.and_then(|()| self.run_phases());
         self.keep_first_violation(result);
         self.record_crashes();
+        let breach_ns = self.breaches.first().map(|breach| breach.at_ns);
+        let recorder = self.world.message_recorder.take();
+        let (messages, log_lines) = recorder
+            .map(|recorder| (recorder.messages, recorder.log_lines.into()))
+            .unwrap_or_default();
         if let Some(checkpoints) = checkpoints {
             checkpoints.times.breaches = self.breaches;
         }
@@ -200,6 +204,7 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
         Recorded {
             recovery: self.recovery.unwrap_or_default(),
             breach: self.violation,
+            breach_ns,
             traffic: self.world.traffic(),
             fault_stats: self.world.stats,
             sightings,
@@ -207,7 +212,8 @@ impl<R: Replica, W: InvariantChecker<R>> Run<R, W> {
             simulated: self.world.events,
             traces: self.world.take_traces(),
             story: self.world.event_log.map(EventLog::into_text),
-            messages: self.world.message_recorder.map_or(Vec::new(), |recorder| recorder.messages),
+            messages,
+            log_lines,
             events: self.events,
             struck: self.run.executed_steps().to_vec(),
             begun: self.run.invoked().to_vec(),

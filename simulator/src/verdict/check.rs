@@ -9,6 +9,7 @@ use rashomon_harness::internal::notes::note::{Note, NoteKind};
 use rashomon_harness::internal::results::cause::Cause;
 use rashomon_harness::internal::run::own_program::own_program_command;
 use rashomon_harness::internal::streams::{Stream, stream};
+use rashomon_harness::internal::text::figures;
 use rashomon_harness::internal::workload::script::Script;
 use rashomon_harness::plan::Plan;
 
@@ -126,6 +127,7 @@ fn check_against_plan(
     if let Some(violation) = &recorded.breach {
         let mut message =
             format!("{}: {}", Signature::invariant_label(violation.invariant), violation.what);
+        message.extend(recorded.breach_ns.map(|at| format!(" (at {})", figures::instant(at))));
         if let Some(cause) = &mut results.cause {
             cause.add_invariant_violation(&message, &[]);
         }
@@ -134,8 +136,9 @@ fn check_against_plan(
             // The finding itself says all that is known.
             results.cause = Some(Cause::default());
         }
-        results
-            .add_finding(Finding::new(FindingKind::Invariant, message).named(violation.invariant));
+        let mut finding = Finding::new(FindingKind::Invariant, message).named(violation.invariant);
+        finding.time_ns = recorded.breach_ns;
+        results.add_finding(finding);
     }
     let mut run = CheckedRun { seed, scenario, recorded, judged };
     run.describe_environment();

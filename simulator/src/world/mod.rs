@@ -344,7 +344,7 @@ impl<R: Replica, W> World<R, W> {
         core.set_wall_clock_lag(node.faults.wall_clock_lag);
         let (gate, timers, requests) = (Gate::default(), Vec::new(), Vec::new());
         node.running = Some(RunningNode { core, effects, gate, timers, requests });
-        self.log(|| format!("{id} starts"));
+        self.log_for(id, || "starts".to_owned());
         self.end_crash(id);
         let incarnation = self.nodes[node_index(id)].incarnations;
         self.observe(id, |observer, now| observer.started(now, incarnation));
@@ -381,7 +381,7 @@ impl<R: Replica, W> World<R, W> {
         self.stats.crashes += 1;
         self.stats.crashes_with_loss += u64::from(lost > 0);
         self.stats.lost_batches += lost;
-        self.log(|| format!("{id} crashes and loses {lost} unsynced batches"));
+        self.log_for(id, || format!("crashes and loses {lost} unsynced batches"));
         self.end_random_fault(id, RandomFault::Pause);
         let waiting = waiting.into_iter().filter_map(|slot| match self.queue.take(slot) {
             Event::Request { id, .. } => Some(id),
@@ -711,6 +711,9 @@ impl<R: Replica, W> World<R, W> {
             node.busy_until = self.now + duration;
         }
         self.execute_effects(id);
+        if self.message_recorder.is_some() {
+            self.record_commit(id);
+        }
         WorldEvent::Step(id)
     }
 
@@ -728,7 +731,7 @@ impl<R: Replica, W> World<R, W> {
         let violation =
             core_failures::panic_violation(id, input_kind, &mut running.effects, panic_message);
         self.observe(id, Observer::crashed);
-        self.log(|| format!("{id} panics: {}", violation.what));
+        self.log_for(id, || format!("panics: {}", violation.what));
         WorldEvent::Broken(violation)
     }
 
@@ -784,7 +787,7 @@ impl<R: Replica, W> World<R, W> {
             }
             Effect::SetTimer { timer, at } => self.set_timer(id, timer, at),
             Effect::Note(note) => {
-                self.log(|| format!("{id} {note}"));
+                self.log_for(id, || note.to_string());
                 self.observe(id, |observer, now| observer.noted(now, &note));
                 self.notes.push((id, note));
             }

@@ -201,7 +201,7 @@ impl<R: Replica, W> World<R, W> {
             Some(failures) => {
                 *failures += 1;
                 self.stats.writes_without_room += 1;
-                self.log(|| format!("{id} stops because its disk is full"));
+                self.log_for(id, || "stops because its disk is full".to_owned());
                 self.crash_unscheduled(id, CrashCause::NoResource("its disk is full"));
             }
             None => {

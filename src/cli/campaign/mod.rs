@@ -23,7 +23,7 @@ use rashomon_harness::run::run_dir::RunDir;
 use rashomon_nemesis::internal::language::duration::parse_duration;
 use rashomon_report::internal::summary::SummaryView;
 use rashomon_report::internal::summary::campaign as report;
-use rashomon_report::internal::summary::page::Stage;
+use rashomon_report::internal::summary::stage::Stage;
 use rashomon_search::campaign::log::{Loaded, LogError};
 use rashomon_search::campaign::plan::Shard;
 use rashomon_search::campaign::summary::Summary;

@@ -2,11 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
-use rashomon_campaign::internal::runner::page::{self, PAGE_FILE};
+use rashomon_campaign::internal::runner::page;
 use rashomon_campaign::internal::runner::stored::Stored;
+use rashomon_report::internal::run::html::navigation::CAMPAIGN_PAGE;
 use rashomon_report::internal::summary::SummaryView;
 use rashomon_report::internal::summary::campaign::view::view;
-use rashomon_report::internal::summary::page::Stage;
+use rashomon_report::internal::summary::stage::Stage;
 use rashomon_search::campaign::summary::Summary;
 
 /// Returns the stage at which the runs ended.
@@ -38,7 +39,7 @@ pub(in crate::cli) fn write_page(
 ) -> Option<PathBuf> {
     let written = page::write_page(directory, view, stored, stage);
     if let Err(error) = &written {
-        print_stderr!("warning: cannot write {}: {error}", directory.join(PAGE_FILE).display());
+        print_stderr!("warning: cannot write {}: {error}", directory.join(CAMPAIGN_PAGE).display());
     }
     written.ok()
 }

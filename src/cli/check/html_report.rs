@@ -144,6 +144,7 @@ fn render_report(
         verdict: checked.verdict(),
         why: checked.why(),
         hint: checked.hint.as_deref(),
+        reading: &checked.reading,
         proof: &checked.proof,
         model: &checked.model,
         counterexample: checked.counterexample.as_ref(),
@@ -169,7 +170,7 @@ fn render_report(
         Some(run) => operations.with_messages(run),
         None => operations,
     };
-    let of_file = checked.warnings.iter().chain(&checked.reading).map(String::as_str);
+    let of_file = checked.warnings.iter().map(String::as_str);
     render_page_with_warnings(
         &page,
         &operations,

@@ -39,6 +39,7 @@ pub(super) fn report(path: &Path) -> Option<String> {
         verdict: VerdictKind::Violation,
         why: explanation.sentence(),
         hint: None,
+        reading: &[],
         proof: "",
         model: &explanation.model,
         counterexample: Some(&counterexample),

@@ -18,6 +18,7 @@ use rashomon_campaign::internal::runner::executor::{CampaignExecutor, ShardRuns}
 use rashomon_campaign::internal::runner::limits::CampaignLimits;
 use rashomon_checker::internal::common::text::quote;
 use rashomon_nemesis::FaultPlan;
+use rashomon_report::internal::run::html::navigation::COMPARISON_PAGE;
 use rashomon_search::campaign::log::{Loaded, Log};
 use rashomon_search::campaign::plan::{Plan, Shard};
 use rashomon_search::campaign::summary::lines_of_shard;
@@ -33,7 +34,7 @@ use super::run_options::RunOptions;
 use super::shared::system::enter_sandbox;
 use crate::compare::logged::Logged;
 use crate::compare::setup::Setup;
-use crate::compare::{DATA_FILE, PAGE_FILE, measurements};
+use crate::compare::{DATA_FILE, measurements};
 use crate::exit::Exit;
 use jobs::ComparisonRuns;
 use output::Formats;
@@ -142,17 +143,17 @@ fn run_comparison(arguments: &CompareArguments, resolved: Resolved) -> anyhow::R
     let parts = if shard == Shard::WHOLE { all_parts() } else { plan.parts.clone() };
     let reported = Plan { parts, ..plan };
 
-    let (log, earlier) = open_log(&place, &plan, resolved.bases(), shard)?;
+    let (mut log, earlier) = open_log(&place, &plan, resolved.bases(), shard)?;
     setup.write(&place)?;
     // Earlier results must not pass for those of this command, if it is killed.
-    for file in [DATA_FILE, PAGE_FILE] {
+    for file in [DATA_FILE, COMPARISON_PAGE] {
         let _ = fs::remove_file(place.join(file));
     }
     earlier.reuse_notes(shard).iter().for_each(|note| print_stderr!("{note}"));
     for warning in earlier.uncounted_violations(&reported) {
         print_stderr!("warning: {}", warning.note.text);
     }
-    let (executed, mut exit) = execute(resolved, &place, shard, log)?;
+    let (executed, mut exit) = execute(resolved, &place, shard, &mut log)?;
 
     let junit = arguments.junit.as_deref();
     let formats = Formats { json: arguments.json, markdown: arguments.markdown, junit };
@@ -187,7 +188,7 @@ fn execute(
     resolved: Resolved,
     place: &Path,
     shard: Shard,
-    log: Log,
+    log: &mut Log,
 ) -> anyhow::Result<(ShardRuns, Exit)> {
     let plan = resolved.campaign_plan(shard);
     let mut earlier = Loaded::lines(place)?;

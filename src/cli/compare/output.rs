@@ -12,13 +12,14 @@ use rashomon_report::internal::comparison::{
 };
 use rashomon_report::internal::document::look::{Detail, Look};
 use rashomon_report::internal::document::styled::Styled;
+use rashomon_report::internal::run::html::navigation::COMPARISON_PAGE;
 use rashomon_search::triage::evidence::Line;
 use rashomon_search::triage::record::{Ending, Record};
 
 use crate::cli::campaign::write_junit;
 use crate::cli::{look, plain_look, print, print_results, write_stderr};
+use crate::compare::DATA_FILE;
 use crate::compare::logged::{Logged, verdict_of};
-use crate::compare::{DATA_FILE, PAGE_FILE};
 use crate::exit::Exit;
 
 /// The formats that were requested besides text.
@@ -44,10 +45,10 @@ impl Formats<'_> {
         let look = self.look();
         let mut text = format_comparison(&comparison, &look);
         if let Some(place) = place {
-            let page = place.join(PAGE_FILE);
+            let page = place.join(COMPARISON_PAGE);
             let data = Versioned::new(&comparison).to_pretty_json();
             let saved = text_file::replace(&place.join(DATA_FILE), data)
-                .and_then(|()| text_file::replace(&page, render(&comparison, place)));
+                .and_then(|()| text_file::replace(&page, render(&comparison, place, None)));
             match saved {
                 Ok(()) if look.detail == Detail::Quiet => {}
                 Ok(()) => text += look.labelled_command("report", &one_line(page.display())),

@@ -205,7 +205,7 @@ fn run_hunt(arguments: &HuntArguments, stores: Stores, space: Space) -> anyhow::
     let (options, is_simulated) = (&arguments.options, arguments.options.sim);
     // Another --recovery-timeout must not supersede the findings either.
     let basis = Basis::of(&plan.parts[0], Some((stores.own(), &workloads)), None);
-    let (log, earlier_runs) = open_log(&directory, &plan, vec![basis], shard)?;
+    let (mut log, earlier_runs) = open_log(&directory, &plan, vec![basis], shard)?;
     earlier_runs.reuse_notes(shard).iter().for_each(|note| print_stderr!("{note}"));
     let known = arguments.known.issues();
     let directories = [directory.clone()];
@@ -243,7 +243,7 @@ fn run_hunt(arguments: &HuntArguments, stores: Stores, space: Space) -> anyhow::
     let earlier = Loaded::lines(&directory)?;
     let page = RunningPage { directory: &directory, plan: &plan, shard, known: &known };
     let ShardRuns { lines, written, .. } =
-        page.rewrite_during(|| executor.run_shard(&plan, shard, Some(log), earlier));
+        page.rewrite_during(|| executor.run_shard(&plan, shard, Some(&mut log), earlier));
     let signal = runtime.signal_exit_code();
     let stage = pages::last_stage(signal.is_some() || written.is_err());
     let [Job { work: JobKind::Hunt(hunter), .. }] = &jobs else {

@@ -9,7 +9,7 @@ use rashomon_campaign::internal::runner::stored::Stored;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_report::internal::run::bug_report;
 use rashomon_report::internal::summary::entry::BUG_REPORT_FILE;
-use rashomon_report::internal::summary::page::Stage;
+use rashomon_report::internal::summary::stage::Stage;
 use rashomon_search::campaign::summary;
 use rashomon_search::hunt::summary::Summary;
 

@@ -11,7 +11,7 @@ use rashomon_campaign::internal::runner::reported::{applied_issues, common_direc
 use rashomon_campaign::internal::runner::stored::Stored;
 use rashomon_checker::internal::common::text::{one_line, quote_path};
 use rashomon_report::internal::summary::SummaryView;
-use rashomon_report::internal::summary::page::Stage;
+use rashomon_report::internal::summary::stage::Stage;
 use rashomon_search::campaign::earlier_runs::EarlierRuns;
 use rashomon_search::campaign::log::{Loaded, LogError};
 use rashomon_search::campaign::plan::Shard;

@@ -5,11 +5,11 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{anyhow, bail};
 use clap::Args;
-use rashomon_campaign::internal::runner::page::PAGE_FILE;
 use rashomon_checker::internal::common::text::one_line;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_report::internal::comparison;
 use rashomon_report::internal::document::look::Detail;
+use rashomon_report::internal::run::html::navigation::{CAMPAIGN_PAGE, COMPARISON_PAGE};
 use rashomon_search::campaign::log::Loaded;
 
 use super::merge::{self, MergedPage};
@@ -19,7 +19,6 @@ use crate::cli::check::arguments::SpecArguments;
 use crate::cli::check::html_report;
 use crate::cli::compare::output::Formats;
 use crate::cli::{fail, look, print};
-use crate::compare;
 use crate::compare::saved::SavedComparison;
 use crate::exit::Exit;
 
@@ -94,7 +93,7 @@ fn report_comparison(
     {
         return Formats::default().print(logged, None);
     }
-    let own_page = directory.join(compare::PAGE_FILE);
+    let own_page = directory.join(COMPARISON_PAGE);
     let file = PageFile::in_directory(own_page.clone(), output)?;
     let look = look();
     if stored.has_random_settings() {
@@ -104,7 +103,7 @@ fn report_comparison(
     let page = match stored.rebuild(directory) {
         Ok(rebuilt) => {
             print(comparison::format_comparison(&rebuilt, &look));
-            comparison::page::render(&rebuilt, directory)
+            comparison::page::render(&rebuilt, directory, None)
         }
         Err(why) => {
             let problem = format!("cannot rebuild {}: {why:#}", one_line(own_page.display()));
@@ -132,7 +131,7 @@ fn report_summary(directory: &Path, output: Option<&Path>) -> anyhow::Result<Exi
     let Some(MergedPage { mut view, page, place, exit }) = merge::page_of(directory)? else {
         return Err(nothing_to_report(directory));
     };
-    let file = PageFile::in_directory(place.join(PAGE_FILE), output)?;
+    let file = PageFile::in_directory(place.join(CAMPAIGN_PAGE), output)?;
     view.page_path = file.write_with_links(&page);
     print_view(&view, false);
     if look().detail == Detail::Quiet {

@@ -11,6 +11,7 @@ use rashomon_harness::internal::text::figures::many;
 use rashomon_harness::run::run_dir::RunDir;
 use rashomon_nemesis::internal::language::duration::parse_duration;
 use rashomon_report::internal::summary::home::{Entry, State, table};
+use rashomon_search::triage::record::Ending;
 use walkdir::WalkDir;
 
 use crate::cli::{print, print_error, print_json};
@@ -53,7 +54,9 @@ pub(crate) fn run(arguments: &RunsArguments) -> Exit {
         index.campaigns().iter().filter(|_| arguments.words.is_empty()).take(arguments.limit)
     {
         let path = one_line(arguments.out.join(&campaign.run).display());
-        print(format!("{:10} {}; in {path}\n", campaign.verdict.as_str(), campaign.sentence));
+        let stage = campaign.stage.word().filter(|_| campaign.verdict != Ending::Violation);
+        let word = stage.unwrap_or(campaign.verdict.as_str());
+        print(format!("{word:10} {}; in {path}\n", campaign.sentence));
     }
     if matching.len() > shown.len() {
         print_stderr!(

@@ -5,6 +5,8 @@ mod explanations;
 mod first_screen;
 mod order;
 mod reading;
+mod run_page;
+mod served;
 mod summary_page;
 
 use std::path::PathBuf;
@@ -189,7 +191,7 @@ fn the_timeline_responds_to_keys_wheel_filter_and_clicks() {
     );
 
     let before = browser.evaluate(status_line);
-    browser.wheel(".surface", -400.0);
+    browser.wheel(".surface", -400.0, true);
     browser.wait_for(&format!("{status_line} !== {before}"));
     browser.press("0");
     browser.wait_for(&format!("{status_line}.includes('4 operations from 0')"));
@@ -212,7 +214,7 @@ fn the_timeline_responds_to_keys_wheel_filter_and_clicks() {
 }
 
 /// Focusing a node in the diagnosis highlights it on the timeline, faults can be selected by mouse
-/// and keyboard, and terms have tooltips.
+/// and keyboard, and terms link to their definitions.
 #[test]
 #[ignore = "slow tier"]
 fn nodes_faults_and_terms_show_details_on_selection() {
@@ -239,10 +241,11 @@ fn nodes_faults_and_terms_show_details_on_selection() {
     );
     browser.wait_for(&format!("{selected}.includes('stopped 44 messages')"));
 
-    browser.evaluate("document.querySelector('h1 .cause .word').focus()");
+    browser.click("h1 .cause .term", 0.5);
+    browser.wait_for_frame();
     assert!(
-        is_in_viewport(&mut browser, "h1 .cause .tip"),
-        "the tooltip for a stale read must be visible"
+        is_in_viewport(&mut browser, "#term-stale-read + dd"),
+        "the definition must be visible"
     );
     assert_eq!(browser.problems(), [] as [&str; 0]);
 }

@@ -118,18 +118,19 @@ fn the_printed_command_gives_the_printed_example_and_needs_each_step() {
             |name: &str| text.lines().find_map(|line| line.strip_prefix(name)).expect(&text).trim();
         let (title, short) =
             (&summary["findings"][0]["title"], &summary["findings"][0]["minimised"]);
-        let symptom = format!("{} (linearizable) ", cause.replace('-', " "));
+        let symptom = format!("{} (not linearizable)", cause.replace('-', " "));
         assert!(title.as_str().unwrap().starts_with(&symptom), "{text}");
         let command = short["command"].as_str().unwrap();
         assert!(text.contains(command), "{text}");
         let replayed = json(&dir, command.trim_start_matches("rashomon "));
+        let example = field("example ").split_once(", minimised: ").unwrap().1.to_owned();
         let saved = read(&dir, &field("report ").replace("report.html", "results.json"));
         assert_eq!(
             replayed["finding"]["explanation"],
             serde_json::from_str::<Value>(&saved).unwrap()["finding"]["explanation"]
         );
         assert!(
-            replayed["why"].as_str().unwrap().starts_with(field("example ").trim_end_matches(" …")),
+            replayed["why"].as_str().unwrap().starts_with(example.trim_end_matches(" …")),
             "{text}"
         );
         let steps = short["steps"].as_array().unwrap();

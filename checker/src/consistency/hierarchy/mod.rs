@@ -294,10 +294,7 @@ impl<'a, 'h> HierarchyChecker<'a, 'h> {
     fn check_all_keys(&self, model: ConsistencyModel, budget: &Budget) -> GuaranteeResult {
         let reads_from = &self.certain.reads_from;
         if let Some(read) = reads_from.thin_air {
-            let sentence = append_anomaly_name(
-                &ViolationFormatter::new(self.objects).describe_thin_air_read(read),
-                Anomaly::ThinAirRead,
-            );
+            let sentence = ViolationFormatter::new(self.objects).describe_thin_air_read(read);
             let anomaly = Some(Anomaly::ThinAirRead);
             let proof = reads_from.add_reads_of_indeterminate_writes([read]);
             return GuaranteeResult::Violated(Violation {
@@ -380,10 +377,6 @@ impl<'a, 'h> HierarchyChecker<'a, 'h> {
                 )
             }
             (_, edges) => formatter.describe_cycle(edges),
-        };
-        let sentence = match counterexample.anomaly {
-            Some(anomaly) => append_anomaly_name(&sentence, anomaly),
-            None => sentence,
         };
         let proof = reads_from
             .add_reads_of_indeterminate_writes(counterexample.proof.iter().map(|node| id(*node)));
@@ -582,8 +575,4 @@ impl CachedModelChecker {
         let nodes = 0..reads_from.len() as u32;
         nodes.filter(|node| !removed.contains(&reads_from.node(*node).id)).collect()
     }
-}
-
-fn append_anomaly_name(sentence: &str, anomaly: Anomaly) -> String {
-    format!("{sentence} ({})", anomaly.as_str())
 }

@@ -7,6 +7,7 @@ mod visibility;
 
 use std::path::Path;
 
+use maud::html;
 use rashomon_checker::VerdictKind;
 use rashomon_checker::internal::common::sort;
 use rashomon_harness::internal::text::figures::many;
@@ -20,24 +21,23 @@ use crate::comparison::{
     verdicts,
 };
 use crate::document::Block;
+use crate::document::html::{folded_section, to_html};
 use crate::document::table::{Column, Table};
 use crate::document::text::Text;
-use crate::run::html::counterexample::displayed_operations;
-use crate::run::html::counterexample::displayed_operations::DisplayedOperation;
-use crate::run::html::counterexample::{counterexample_svg, cycle};
-use crate::run::html::frame::Frame;
+use crate::run::html::counterexample::{cycle, displayed_operations, figure};
+use crate::run::html::frame::{Frame, Shell, verdict_class};
 use crate::run::html::plots::fault_bands;
-use crate::run::html::tables;
+use crate::run::html::timeline::axis_unit::AxisUnit;
+use crate::run::html::{assets, tables};
 
 /// Renders the HTML page of a comparison, with links to the runs whose directories are inside
-/// `place`.
-pub fn render(comparison: &Comparison, place: &Path) -> String {
+/// `place`. The page begins with the `note`, if there is one.
+pub fn render(comparison: &Comparison, place: &Path, note: Option<Block>) -> String {
     let stores = &comparison.standings;
     let (title, settings) = (comparison_title(comparison), format_settings(&comparison.plan));
-    let mut blocks = vec![
-        Block::Figure(fault_bands::svg_definitions()),
-        Block::note(format!("{title}. {settings}.")),
-    ];
+    let mut blocks = Vec::from_iter(note);
+    blocks.push(Block::Figure(fault_bands::svg_definitions()));
+    blocks.push(Block::note(format!("{title}. {settings}.")));
     for (verdict, why) in verdicts(comparison) {
         if verdict != VerdictKind::Valid {
             blocks.push(Block::lead(format!("{}: {why}", verdict.as_str())));
@@ -47,13 +47,16 @@ pub fn render(comparison: &Comparison, place: &Path) -> String {
     blocks.push(Block::fold("What the columns mean", [summary::legend(comparison)]));
     blocks.extend(faultless_note(stores).map(|note| Block::note(format!("Note: {note}."))));
     blocks.extend(sections::warnings(stores));
-    blocks.push(chart(|page| requests::draw_requests_over_time(page, comparison)));
-    blocks.push(chart(|page| overview::draw_overview(page, comparison)));
+    blocks.push(Block::Figure(requests::draw_requests_over_time(comparison)));
+    blocks.push(Block::Figure(overview::draw_overview(comparison)));
     blocks.push(visibility::section(stores));
     blocks.extend(sections::anomalies(stores));
     blocks.extend([
         sections::guarantees(stores),
-        Block::section("Summary", [Block::sentences(&comparison.sentences)]),
+        Block::section(
+            "Summary",
+            [Block::sentences(comparison.sentences.iter().map(Text::explained))],
+        ),
         sections::measurements(comparison),
     ]);
     blocks.extend(anomaly_examples(stores));
@@ -71,15 +74,15 @@ pub fn render(comparison: &Comparison, place: &Path) -> String {
     };
     let names = stores.iter().map(|store| store.label.as_str()).collect::<Vec<_>>().join(" · ");
     let heading = headline(stores);
-    let frame = Frame { title: &names, verdict, heading: &heading, about: about.into(), class: "" };
-    frame.around(&blocks)
+    let frame =
+        Frame { verdict, heading: html! { (heading) }, about: html! { (about) }, class: None };
+    Shell::new(&names, verdict_class(verdict), assets::STYLE)
+        .around(frame.around(&to_html(&blocks)))
 }
 
-/// Returns the chart that `draw` writes.
-fn chart(draw: impl FnOnce(&mut String)) -> Block {
-    let mut html = String::new();
-    draw(&mut html);
-    Block::Figure(html)
+/// Returns a section that is closed until the reader opens it, or follows a link to `id`.
+fn folded(id: &str, title: &str, blocks: &[Block]) -> Block {
+    Block::Figure(folded_section(id, title, &to_html(blocks)))
 }
 
 fn anomaly_examples(stores: &[StoreSummary]) -> Vec<Block> {
@@ -87,58 +90,63 @@ fn anomaly_examples(stores: &[StoreSummary]) -> Vec<Block> {
     for (column, store) in stores.iter().enumerate() {
         for (row, AnomalyCount { kind, example, .. }) in store.anomalies.iter().enumerate() {
             if let Some(example) = example {
-                let title = format!("{}: a {}", store.label, kind.noun());
-                blocks.push(example_section(&sections::anomaly_id(column, row), title, example));
+                let title = format!("{}: example of a {}", store.label, kind.noun());
+                blocks.push(folded(
+                    &sections::anomaly_id(column, row),
+                    &title,
+                    &example_blocks(example),
+                ));
             }
         }
     }
     blocks
 }
 
-/// Returns the counterexamples of the store in `column`. All but the first are folded.
+/// Returns the counterexamples of the store in `column`. Those to guarantees that it does not claim are
+/// in one fold.
 fn counterexamples(column: usize, store: &StoreSummary) -> Vec<Block> {
     let mut guarantees: Vec<_> = store.ladder.0.iter().enumerate().collect();
     // Put claimed guarantees first, and then the strongest ones.
     sort::by(&mut guarantees, |(row, guarantee)| (!guarantee.given, *row));
-    let mut blocks = Vec::new();
+    let (mut claimed, mut others) = (Vec::new(), Vec::new());
     for (row, guarantee) in guarantees {
         let Some(example) = &guarantee.example else { continue };
         let claim = if guarantee.given { "claims" } else { "does not claim" };
         let title =
             format!("{}: counterexample to {}, which it {claim}", store.label, guarantee.name);
-        blocks.push(example_section(&sections::counterexample_id(column, row), title, example));
+        let blocks = if guarantee.given { &mut claimed } else { &mut others };
+        let id = sections::counterexample_id(column, row);
+        blocks.push(Block::section_with_id(&id, title, example_blocks(example)));
     }
-    if blocks.len() > 1 {
-        let others = blocks.split_off(1);
-        let summary = format!("{} for {}", many(others.len(), "more counterexample"), store.label);
-        blocks.push(Block::fold(summary, others));
-    }
-    blocks
+    let title = format!(
+        "{}: {} to guarantees that it does not claim",
+        store.label,
+        many(others.len(), "counterexample")
+    );
+    claimed.push(folded(&format!("unclaimed-{column}"), &title, &others));
+    claimed
 }
 
-fn example_section(id: &str, title: String, example: &Example) -> Block {
-    let plain = |line| DisplayedOperation { line, role: None, culprit: false };
-    let shown: Vec<DisplayedOperation<'_>> = match &example.counterexample {
+fn example_blocks(example: &Example) -> [Block; 3] {
+    let counterexample = example.counterexample.as_ref();
+    let shown = match counterexample {
         Some(counterexample) => displayed_operations::from_counterexample(counterexample),
-        None => example.operations.iter().map(plain).collect(),
+        None => displayed_operations::from_lines(&example.operations),
     };
-    let figure = match &example.transactions {
+    let drawing = match &example.transactions {
         Some(violation) => cycle::render_cycle_figure(violation),
-        None => format!(
-            "<figure class=\"wide\"><div class=\"scroll\">{}</div></figure>{}",
-            counterexample_svg::draw_counterexample(&shown, &example.coverage),
-            tables::render_order_cycle(&example.cycle),
-        ),
+        None => html! {
+            (figure::render(None, &shown, &example.coverage, AxisUnit::Time))
+            (tables::render_order_cycle(&example.cycle))
+        },
     };
-    let anomaly = example.anomaly.map_or(String::new(), |name| format!("{}, ", name.as_str()));
-    let origin = Text::small(format!("{anomaly}seed {}", example.seed));
-    let table = format!("<div class=\"scroll\">{}</div>", tables::render_operation_table(&shown));
-    let blocks = [
-        Block::paragraph(Text::from(&example.why) + " " + origin),
-        Block::Figure(figure),
+    let origin = Text::small(format!("seed {}", example.seed));
+    let table = tables::render_operation_table(&shown, AxisUnit::Time);
+    [
+        Block::paragraph(Text::explained(&example.why) + " " + origin),
+        Block::Figure(drawing),
         Block::fold("The operations in a table", [Block::Figure(table)]),
-    ];
-    Block::section_with_id(id, title, blocks)
+    ]
 }
 
 fn runs_section(comparison: &Comparison, place: &Path) -> Block {

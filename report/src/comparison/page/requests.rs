@@ -3,15 +3,16 @@
 //! Horizontal positions are percentages, so the chart fits any screen and its text keeps its size.
 
 use std::collections::BTreeSet;
-use std::fmt::{self, Write};
 
+use maud::{Html, html};
 use rashomon_harness::internal::events::fault_log::FaultSpan;
 use rashomon_search::comparison::Comparison;
 use rashomon_search::comparison::measured_run::Timeline;
 use rashomon_search::comparison::summary::StoreSummary;
 
 use crate::comparison::was_staleness_measured;
-use crate::document::escape::escape_html;
+use crate::document::wording::faults::{fault_label, fault_name};
+use crate::run::html::markup::{percentage, pixels};
 use crate::run::html::plots::fault_bands::fault_band;
 
 /// Heights in pixels: of a line of text, of the marks of stale reads, and of the tallest bar.
@@ -26,71 +27,62 @@ const MARK_POSITIONS: f64 = 1_000.0;
 /// Maximum number of labels on the time axis, which have to fit a phone.
 const MAX_TICKS: f64 = 7.0;
 
-/// A share of the chart's width, from 0 to 1.
-struct Share(f64);
-
-impl fmt::Display for Share {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:.2}%", 100.0 * self.0.clamp(0.0, 1.0))
-    }
-}
-
 /// Draws the requests of each store's first run, one lane per store, over that run's faults.
-pub(super) fn draw_requests_over_time(page: &mut String, comparison: &Comparison) {
+pub(super) fn draw_requests_over_time(comparison: &Comparison) -> Html {
     let stores = &comparison.standings;
     let length = comparison.plan.run_length();
     let seconds = length.as_secs_f64();
     let length_ns = length.as_nanos() as f64;
     let bottom = TEXT_HEIGHT + LANE_HEIGHT * stores.len() as f64;
-    // Writing to a string cannot fail.
-    let _ = write!(
-        page,
-        r#"<section id="requests"><h2>Requests over time</h2><figure><svg class="plot lanes" width="100%" height="{}" role="img" aria-label="Requests over time, a lane for each store">"#,
-        bottom + TEXT_HEIGHT,
-    );
     // All stores get the same fault schedule, but a store may skip some faults.
     let faults = stores.iter().map(|store| &store.pace.faults).max_by_key(|faults| faults.len());
-    draw_fault_names(page, faults.map_or(&[], Vec::as_slice), length_ns);
+    let faults = faults.map_or(&[][..], Vec::as_slice);
     let buckets = stores.iter().flat_map(|store| count_requests(&store.pace, length_ns));
     let fullest = buckets.map(|[served, unserved]| served + unserved).max().unwrap_or(0).max(1);
-    for (index, store) in stores.iter().enumerate() {
-        draw_lane(page, store, TEXT_HEIGHT + LANE_HEIGHT * index as f64, fullest, length_ns);
-    }
     let step = (seconds / MAX_TICKS).ceil();
     // A label starts at its time, so the last one needs room to its right.
-    for at in (0..).map(|tick| f64::from(tick) * step).take_while(|at| *at < 0.9 * seconds) {
-        let _ = write!(
-            page,
-            r#"<line class="axis" x1="{x}" x2="{x}" y1="{bottom}" y2="{y}"/><text class="tick" x="{x}" dx="3" y="{y}">{at} s</text>"#,
-            x = Share(at / seconds),
-            y = bottom + 14.0,
-        );
+    let ticks = (0..).map(|tick| f64::from(tick) * step).take_while(|at| *at < 0.9 * seconds);
+    html! {
+        section #requests {
+            h2 { "Requests over time" }
+            figure {
+                svg.plot.lanes width="100%" height=(bottom + TEXT_HEIGHT) role="img"
+                    aria-label="Requests over time, a lane for each store" {
+                    (draw_fault_names(faults, length_ns))
+                    @for (index, store) in stores.iter().enumerate() {
+                        (draw_lane(store, TEXT_HEIGHT + LANE_HEIGHT * index as f64, fullest, length_ns))
+                    }
+                    @for at in ticks {
+                        @let x = percentage(at / seconds);
+                        line.axis x1=(x) x2=(x) y1=(bottom) y2=(bottom + 14.0) {}
+                        text.tick x=(x) dx="3" y=(bottom + 14.0) { (at) " s" }
+                    }
+                }
+                figcaption {
+                    "Requests in each store's first run: " i.key.ok {} "served, " i.key.inconclusive {} "not served"
+                    @if was_staleness_measured(stores) {
+                        "; "
+                        svg.swatch viewBox="0 0 12 10" width="12" height="10" aria-hidden="true" { path.stale d="M6 0V10" {} }
+                        "stale reads"
+                    }
+                    @if !faults.is_empty() { ". Patterned areas are faults" }
+                    "."
+                }
+            }
+        }
     }
-    *page += "</svg><figcaption>Requests in each store's first run: <i class=\"key ok\"></i>served, \
-              <i class=\"key inconclusive\"></i>not served";
-    if was_staleness_measured(stores) {
-        *page += "; <svg class=\"swatch\" viewBox=\"0 0 12 10\" width=\"12\" height=\"10\" \
-                  aria-hidden=\"true\"><path class=\"stale\" d=\"M6 0V10\"/></svg>stale reads";
-    }
-    if faults.is_some_and(|faults| !faults.is_empty()) {
-        *page += ". Patterned areas are faults";
-    }
-    *page += ".</figcaption></figure></section>";
 }
 
 /// Names each fault where it begins. A name is cut off where the next fault begins.
-fn draw_fault_names(page: &mut String, faults: &[FaultSpan], length_ns: f64) {
-    for (index, fault) in faults.iter().enumerate() {
-        let from = fault.from_ns as f64 / length_ns;
-        let next = faults.get(index + 1).map_or(1.0, |next| next.from_ns as f64 / length_ns);
-        let _ = write!(
-            page,
-            r#"<svg x="{}" width="{}" height="{TEXT_HEIGHT}"><text class="tick" y="14"><title>{}</title>{}</text></svg>"#,
-            Share(from),
-            Share(next - from),
-            escape_html(&fault.asked),
-            escape_html(&fault.kind),
-        );
+fn draw_fault_names(faults: &[FaultSpan], length_ns: f64) -> Html {
+    html! {
+        @for (index, fault) in faults.iter().enumerate() {
+            @let from = fault.from_ns as f64 / length_ns;
+            @let next = faults.get(index + 1).map_or(1.0, |next| next.from_ns as f64 / length_ns);
+            svg x=(percentage(from)) width=(percentage(next - from)) height=(TEXT_HEIGHT) {
+                text.tick y="14" { title { (fault_label(fault)) } (fault_name(fault)) }
+            }
+        }
     }
 }
 
@@ -105,44 +97,37 @@ fn count_requests(timeline: &Timeline, length_ns: f64) -> Vec<[usize; 2]> {
 }
 
 /// Draws the lane of `store` below `top`. A bucket of `fullest` requests has the whole height.
-fn draw_lane(page: &mut String, store: &StoreSummary, top: f64, fullest: usize, length_ns: f64) {
+fn draw_lane(store: &StoreSummary, top: f64, fullest: usize, length_ns: f64) -> Html {
     let marks = top + TEXT_HEIGHT;
     let bottom = top + LANE_HEIGHT;
-    let _ = write!(
-        page,
-        r#"<text class="lane-title" y="{}">{}</text>"#,
-        marks - 4.0,
-        escape_html(&store.label),
-    );
-    for fault in &store.pace.faults {
-        let from = fault.from_ns as f64 / length_ns;
-        let to = fault.to_ns.map_or(1.0, |to| to as f64 / length_ns);
-        *page += &fault_band(fault, Share(from), marks, Share(to - from), bottom - marks);
-    }
     let bucket_width = 1.0 / TIME_BUCKETS as f64;
+    let mut bars = Vec::new();
     for (index, counts) in count_requests(&store.pace, length_ns).into_iter().enumerate() {
+        let (x, width) = (percentage(index as f64 * bucket_width), percentage(0.9 * bucket_width));
         let mut y = bottom;
         for (class, count) in ["ok", "info"].into_iter().zip(counts).filter(|(_, count)| *count > 0)
         {
             let height = BAR_HEIGHT * count as f64 / fullest as f64;
             y -= height;
-            let _ = write!(
-                page,
-                r#"<rect class="rate {class}" x="{}" y="{y:.1}" width="{}" height="{height:.1}"/>"#,
-                Share(index as f64 * bucket_width),
-                Share(0.9 * bucket_width),
-            );
+            bars.push(html! {
+                rect class={ "rate " (class) } x=(x) y=(pixels(y)) width=(width) height=(pixels(height)) {}
+            });
         }
     }
     let position = |at: &u64| (*at as f64 / length_ns * MARK_POSITIONS) as u64;
-    let positions: BTreeSet<u64> = store.pace.stale.iter().map(position).collect();
-    for position in positions {
-        let _ = write!(
-            page,
-            r#"<line class="stale" x1="{x}" x2="{x}" y1="{marks}" y2="{}"/>"#,
-            marks + MARK_HEIGHT - 1.0,
-            x = Share(position as f64 / MARK_POSITIONS),
-        );
+    let stale_positions: BTreeSet<u64> = store.pace.stale.iter().map(position).collect();
+    html! {
+        text.lane-title y=(marks - 4.0) { (store.label) }
+        @for fault in &store.pace.faults {
+            @let from = fault.from_ns as f64 / length_ns;
+            @let to = fault.to_ns.map_or(1.0, |to| to as f64 / length_ns);
+            (fault_band(fault, &percentage(from), marks, &percentage(to - from), bottom - marks))
+        }
+        @for bar in bars { (bar) }
+        @for position in stale_positions {
+            @let x = percentage(position as f64 / MARK_POSITIONS);
+            line.stale x1=(x) x2=(x) y1=(marks) y2=(marks + MARK_HEIGHT - 1.0) {}
+        }
+        line.axis x2="100%" y1=(bottom) y2=(bottom) {}
     }
-    let _ = write!(page, r#"<line class="axis" x2="100%" y1="{bottom}" y2="{bottom}"/>"#);
 }

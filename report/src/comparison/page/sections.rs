@@ -186,7 +186,7 @@ pub(super) fn measurements(comparison: &Comparison) -> Block {
         true => "Lag, availability, latency and stale reads",
         false => "Lag, availability and latency",
     };
-    Block::section(title, [Block::Table(table), note])
+    super::folded("measurements", title, &[Block::Table(table), note])
 }
 
 fn trade_off_label(choice: Choice) -> &'static str {

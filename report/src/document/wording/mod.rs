@@ -5,3 +5,4 @@ pub(crate) mod final_readers;
 pub mod known;
 pub(crate) mod properties;
 pub(crate) mod unclaimed;
+pub(crate) mod faults;

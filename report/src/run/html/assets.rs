@@ -35,6 +35,7 @@ const REPORT_MODULES: &[(&str, &str)] = &[
     ("story.js", include_str!("assets/story.js")),
     ("controls.js", include_str!("assets/controls.js")),
     ("timeline.js", include_str!("assets/timeline.js")),
+    ("folds.js", include_str!("assets/folds.js")),
     ("steps.js", include_str!("assets/steps.js")),
     ("logs.js", include_str!("assets/logs.js")),
     ("main.js", include_str!("assets/main.js")),

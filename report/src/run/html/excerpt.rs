@@ -2,21 +2,22 @@
 
 use std::path::Path;
 
+use maud::{Html, html};
 use rashomon_harness::results::Results;
 
+use super::Page;
 use super::counterexample::diagnosis::{NodeStyle, render_diagnosis};
-use super::{Page, render_counterexample_figure, write_crash_points, write_transactions};
-use crate::document::escape::{escape_html, relative_url};
+use super::explanation::{render_counterexample, render_crash_points};
+use super::timeline::axis_unit::AxisUnit;
+use crate::document::escape::relative_url;
 
 /// The explanation of a violation, as HTML. Each part may be empty.
 pub(crate) struct Excerpt {
-    /// The likely cause, and the bugs to look for.
-    pub(crate) cause: String,
     /// The drawn counterexample. The page needs
     /// [`svg_definitions`](super::plots::fault_bands::svg_definitions) once.
-    pub(crate) drawing: String,
-    /// The last crash points before the violation.
-    pub(crate) crash_points: String,
+    pub(crate) drawing: Html,
+    /// The likely cause, the bugs to look for, and the last crash points before the violation.
+    pub(crate) cause: Html,
 }
 
 impl Excerpt {
@@ -24,18 +25,18 @@ impl Excerpt {
     pub(crate) fn of(results: &Results, report: &Path) -> Self {
         let page = &Page::of(results).without_allowed_anomaly();
         let shown = page.counterexample();
-        let (mut drawing, mut crash_points) = (String::new(), String::new());
-        write_transactions(&mut drawing, page);
-        if !shown.is_empty() {
-            drawing += &render_counterexample_figure(page, page.counterexample, &shown);
+        let mut drawing = render_counterexample(page, &shown, AxisUnit::Time).into_string();
+        // Quotes in text are escaped, so only links match. A percent-encoded URL needs no escaping.
+        for fragment in ["#op=", "#filter="] {
+            let link = format!("href=\"{}{fragment}", relative_url(report));
+            drawing = drawing.replace(&format!("href=\"{fragment}"), &link);
         }
-        write_crash_points(&mut crash_points, page, &shown);
-        // Quotes in text are escaped, so only links match.
-        let link = format!("href=\"{}#", escape_html(relative_url(report)));
         Excerpt {
-            cause: render_diagnosis(page.cause, NodeStyle::Bold),
-            drawing: drawing.replace("href=\"#", &link),
-            crash_points,
+            drawing: Html::from_already_escaped(drawing),
+            cause: html! {
+                (render_diagnosis(page.cause, NodeStyle::Bold))
+                (render_crash_points(page, &shown))
+            },
         }
     }
 }

@@ -1,6 +1,22 @@
-//! Prepares values for a page: JSON for its scripts, and labels of limited length.
+//! Prepares values for a page: JSON for its scripts, and coordinates for its drawings.
 
+use maud::{Html, html};
 use serde::Serialize;
+
+/// Formats a coordinate in pixels.
+pub(crate) fn pixels(coordinate: f64) -> String {
+    format!("{coordinate:.1}")
+}
+
+/// Formats a `share` of a drawing's width, from 0 to 1, as a percentage.
+pub(crate) fn percentage(share: f64) -> String {
+    format!("{:.2}%", 100.0 * share.clamp(0.0, 1.0))
+}
+
+/// Writes `value` as the data block `id`, which browsers never execute.
+pub(crate) fn json_block(id: &str, value: &impl Serialize) -> Html {
+    html! { script type="application/json" id=(id) { (Html::from_already_escaped(script_safe_json(value))) } }
+}
 
 /// Serialises `value` as JSON that is safe inside a `<script>` element. Every `<` is escaped, so
 /// that a string containing `</script>` cannot close the element.

@@ -1,5 +1,6 @@
 //! Renders a run's assertions and commands, and what surrounded each failure.
 
+use maud::Html;
 use rashomon_checker::internal::verdict::finding::FindingKind;
 use rashomon_harness::internal::results::statistics::Coverage;
 use rashomon_harness::internal::run_files::logs;
@@ -24,9 +25,9 @@ const FAULTS_SHOWN: usize = 5;
 const LOG_BYTES_SHOWN: u64 = 2_000;
 
 /// Renders the section of a run's properties, or nothing if it has none.
-pub(crate) fn render_section(properties: &Properties, run: &RunDir, page: &Page<'_>) -> String {
+pub(crate) fn render_section(properties: &Properties, run: &RunDir, page: &Page<'_>) -> Html {
     if properties.is_empty() {
-        return String::new();
+        return Html::default();
     }
     let mut blocks = page_table(&PropertyRow::of_run(properties));
     for (property, failure) in shown_failures(properties) {

@@ -1,7 +1,6 @@
 //! The report's tables: statistics, findings, guarantees, faults and operations.
 
-use std::fmt::Write;
-
+use maud::{Html, html};
 use rashomon_checker::internal::common::text::truncate_with_ellipsis;
 use rashomon_checker::internal::history::operation::Outcome;
 use rashomon_checker::internal::verdict::check::self_checked::SELF_CHECKED;
@@ -13,17 +12,19 @@ use rashomon_harness::internal::notes::note::{Note, NoteKind};
 use rashomon_harness::internal::operation::statistics::FunctionSummary;
 use rashomon_harness::internal::results::recovery::MAJORITY_STALLED;
 use rashomon_harness::internal::results::statistics::Coverage;
-use rashomon_harness::internal::text::figures::{count, instant, many, span};
+use rashomon_harness::internal::text::figures::{count, many};
 use rashomon_harness::results::Results;
 
 use super::Page;
 use super::counterexample::displayed_operations::DisplayedOperation;
+use super::timeline::axis_unit::AxisUnit;
 use super::timeline::operations::Operations;
 use crate::document::Block;
-use crate::document::escape::{escape_html, prose_html};
 use crate::document::html::to_html;
+use crate::document::prose::prose;
 use crate::document::table::{Cell, Column, Table};
 use crate::document::text::Text;
+use crate::document::wording::faults::fault_label;
 use crate::document::wording::properties::outcome_words;
 use crate::document::wording::unclaimed;
 use crate::run::client_name::client_name;
@@ -33,7 +34,7 @@ use crate::run::terminal::details::{MEASURED, labelled_notes};
 const MAX_LABEL_CHARS: usize = 200;
 
 /// Renders a line of statistics that shows how much the run tested.
-pub(crate) fn render_statistics(page: &Page<'_>) -> String {
+pub(crate) fn render_statistics(page: &Page<'_>) -> Html {
     let total = |of: fn(&FunctionSummary) -> usize| page.functions.iter().map(of).sum::<usize>();
     let (ok, fail, info) = (total(|it| it.ok), total(|it| it.fail), total(|it| it.info));
     let operations = ok + fail + info;
@@ -47,26 +48,21 @@ pub(crate) fn render_statistics(page: &Page<'_>) -> String {
     // leadership to each node in turn.
     let workload_ns = page.run.map_or(u128::MAX, |run| run.plan.time_limit().as_nanos());
     let leaders = coverage.leaders.iter().filter(|it| u128::from(it.time_ns) <= workload_ns);
-    let elections = match leaders.count().checked_sub(1) {
-        Some(elections) => (many(elections, "election"), "after the initial one".to_owned()),
-        None => ("elections".to_owned(), "unknown".to_owned()),
-    };
+    let elections = leaders.count().checked_sub(1);
+    let elections = elections
+        .map(|elections| (many(elections, "election"), "after the initial one".to_owned()));
     let (noun, words) = outcome_words(page.model);
     let outcomes = [ok, fail, info].into_iter().zip(words);
     let outcomes = Vec::from_iter(outcomes.map(|(it, word)| format!("{} {word}", count(it))));
     let mut facts = vec![(many(operations, noun), outcomes.join(", "))];
-    if page.model == SELF_CHECKED {
-        let overlapping = match coverage.overlapping {
-            0 => String::new(),
-            commands => format!("{} overlapped a fault", many(commands, noun)),
-        };
-        facts.extend([(faults, overlapping), elections]);
-    } else {
-        facts.extend([
-            (faults, format!("{} overlapped a fault", many(coverage.overlapping, "operation"))),
-            elections,
-            (many(coverage.successful_reads, "read"), "succeeded".to_owned()),
-        ]);
+    let overlapping = match coverage.overlapping {
+        0 => String::new(),
+        operations => format!("{} overlapped a fault", many(operations, noun)),
+    };
+    facts.push((faults, overlapping));
+    facts.extend(elections);
+    if page.model != SELF_CHECKED {
+        facts.push((many(coverage.successful_reads, "read"), "succeeded".to_owned()));
     }
     facts.extend(page.run.map(recovery_statistic));
     let warnings = page.run.into_iter().flat_map(|run| &run.warnings);
@@ -77,16 +73,7 @@ pub(crate) fn render_statistics(page: &Page<'_>) -> String {
         let label = if label.is_empty() { MEASURED } else { label };
         facts.push((label.to_owned(), note.text.clone()));
     }
-    let mut html = String::from("<ul class=\"facts\">");
-    for (figure, rest) in facts {
-        let _ = write!(
-            html,
-            "<li><b>{}</b> <span>{}</span></li>",
-            escape_html(figure),
-            escape_html(rest)
-        );
-    }
-    html + "</ul>"
+    html! { ul.facts { @for (figure, rest) in facts { li { b { (figure) } " " span { (rest) } } } } }
 }
 
 fn recovery_statistic(results: &Results) -> (String, String) {
@@ -108,12 +95,12 @@ fn recovery_statistic(results: &Results) -> (String, String) {
 
 /// Lists the findings that are not about a guarantee, such as a crashed node, with their details.
 /// Those with the names `shown_elsewhere` are left out.
-pub(crate) fn render_findings(page: &Page<'_>, shown_elsewhere: &[String]) -> String {
+pub(crate) fn render_findings(page: &Page<'_>, shown_elsewhere: &[String]) -> Html {
     let mut findings: Vec<Finding> = page.other_findings().cloned().collect();
     findings
         .retain(|finding| finding.name.as_ref().is_none_or(|name| !shown_elsewhere.contains(name)));
     if findings.iter().all(|it| it.message == page.why && it.details.is_empty()) {
-        return String::new();
+        return Html::default();
     }
     let mut blocks = Vec::new();
     for Finding { kind, message, mut details, waived, declaration, .. } in findings {
@@ -126,26 +113,24 @@ pub(crate) fn render_findings(page: &Page<'_>, shown_elsewhere: &[String]) -> St
     to_html(&[Block::section_with_id("findings", "Problems", blocks)])
 }
 
-/// Renders the result for each guarantee, with counterexamples. Returns an empty string if only one
-/// guarantee was checked, because the verdict already covers it.
-pub(crate) fn render_guarantees(page: &Page<'_>) -> String {
-    let rows = || page.guarantees.iter();
-    if rows().count() < 2 {
-        return String::new();
+/// Renders the result for each guarantee, with counterexamples. Renders nothing if only one guarantee
+/// was checked, because the verdict already covers it.
+pub(crate) fn render_guarantees(page: &Page<'_>) -> Html {
+    if page.guarantees.len() < 2 {
+        return Html::default();
     }
-    // Show the guarantees that are claimed or were not met, and collapse the rest.
-    let is_prominent = |row: &&Row| row.given || row.verdict == Status::Violated;
-    let (prominent, others): (Vec<&Row>, Vec<&Row>) = rows().partition(is_prominent);
+    let (claimed, others): (Vec<&Row>, Vec<&Row>) =
+        page.guarantees.iter().partition(|row| row.given);
     let mut blocks = Vec::new();
-    if !prominent.is_empty() {
-        blocks.push(guarantee_table(&prominent));
+    if !claimed.is_empty() {
+        blocks.push(guarantee_table(&claimed));
     }
     if !others.is_empty() {
         let summary =
             format!("{} that the store does not claim", many(others.len(), "other guarantee"));
         blocks.push(Block::fold(summary, [guarantee_table(&others)]));
     }
-    to_html(&[Block::section_with_id("guarantees", "Guarantees", blocks)])
+    to_html(&blocks)
 }
 
 fn guarantee_table(rows: &[&Row]) -> Block {
@@ -167,26 +152,21 @@ fn guarantee_table(rows: &[&Row]) -> Block {
 }
 
 /// Renders a cycle of ordering constraints, each with its reason.
-pub(crate) fn render_order_cycle(cycle: &[OrderConstraint]) -> String {
-    if cycle.is_empty() {
-        return String::new();
+pub(crate) fn render_order_cycle(cycle: &[OrderConstraint]) -> Html {
+    let describe = |line: &OperationLine| {
+        let label = truncate_with_ellipsis(&line.label, MAX_LABEL_CHARS);
+        let key = line.key.as_ref().map_or(String::new(), |key| format!(" on {key}"));
+        format!("{label}{key} ({}, line {})", client_name(line), line.display_line())
+    };
+    html! {
+        @if !cycle.is_empty() {
+            ol.cycle {
+                @for OrderConstraint { from, to, reason } in cycle {
+                    li { (describe(from)) " " em { (reason.as_str()) } " " (describe(to)) }
+                }
+            }
+        }
     }
-    let mut html = String::from("<ol class=\"cycle\">");
-    for OrderConstraint { from, to, reason } in cycle {
-        let describe = |line: &OperationLine| {
-            let label = truncate_with_ellipsis(&line.label, MAX_LABEL_CHARS);
-            let key = line.key.as_ref().map_or(String::new(), |key| format!(" on {key}"));
-            format!("{label}{key} ({}, line {})", client_name(line), line.display_line())
-        };
-        let _ = write!(
-            html,
-            "<li>{} <em>{}</em> {}</li>",
-            escape_html(describe(from)),
-            reason.as_str(),
-            escape_html(describe(to)),
-        );
-    }
-    html + "</ol>"
 }
 
 /// Lists the operations of a guarantee's counterexample. Returns nothing for linearizability and
@@ -209,46 +189,49 @@ fn is_about_faults(note: &Note) -> bool {
 }
 
 /// Renders the table of faults, with their effects and the leaders elected during them.
-pub(crate) fn render_fault_table(page: &Page<'_>, operations: &Operations) -> String {
-    let coverage = page.coverage;
+pub(crate) fn render_fault_table(page: &Page<'_>, operations: &Operations) -> Html {
+    let (coverage, unit) = (page.coverage, operations.clock());
     // A simulation's history does not show what applied throughout the run.
     let stored = page.run.is_none().then(|| operations.stored_notes()).flatten();
     let notes = page.run.map(|run| &run.notes).or(stored.as_ref());
     let has_background = notes.into_iter().flatten().any(|note| note.kind == NoteKind::Background);
     let has_faults = coverage.actual_faults().next().is_some();
-    let mut html = match notes {
-        _ if has_faults || has_background => String::new(),
-        Some(_) => "<p>No faults were injected.</p>".to_owned(),
-        None => "<p>The history records no faults.</p>".to_owned(),
+    html! {
+        @if !has_faults && !has_background {
+            p { @if notes.is_some() { "No faults were injected." } @else { "The history records no faults." } }
+        }
+        @for note in notes.into_iter().flatten().filter(|note| is_about_faults(note)) {
+            p { "Note: " (note.text) "." }
+        }
+        @if has_faults {
+            div.scroll { table {
+                thead { tr {
+                    th.number { "From" } th.number { "To" } th { "Fault" } th { "As a step of a schedule" }
+                    th { "Took effect" } th { "Observed effect" } th { "Leaders elected" }
+                } }
+                tbody { @for fault in coverage.actual_faults() { (render_fault_row(fault, coverage, unit)) } }
+            } }
+        }
+    }
+}
+
+fn render_fault_row(fault: &FaultSpan, coverage: &Coverage, unit: AxisUnit) -> Html {
+    let took_effect = match (fault.took_effect, fault.took_effect_ns) {
+        (false, _) => "no".to_owned(),
+        (true, None) => "yes".to_owned(),
+        (true, Some(at)) => format!("after {}", unit.format_span(at.saturating_sub(fault.from_ns))),
     };
-    for note in notes.into_iter().flatten().filter(|note| is_about_faults(note)) {
-        let _ = write!(html, "<p>Note: {}.</p>", escape_html(&note.text));
+    html! {
+        tr {
+            td.number { (unit.format_instant(fault.from_ns)) }
+            td.number { (fault.to_ns.map_or("the end".to_owned(), |to| unit.format_instant(to))) }
+            td { (prose(&fault_label(fault))) }
+            td { code { (fault.done_text()) } }
+            td { (took_effect) }
+            td { (prose(&fault.observed)) }
+            td { (leaders_elected_during(fault, coverage)) }
+        }
     }
-    if !has_faults {
-        return html;
-    }
-    html.push_str(
-        "<table><thead><tr><th class=\"number\">From</th><th class=\"number\">To</th><th>Fault</th><th>Took effect</th>\
-         <th>Observed effect</th><th>Leaders elected</th></tr></thead><tbody>",
-    );
-    for fault in coverage.actual_faults() {
-        let to = fault.to_ns.map_or("the end".to_owned(), instant);
-        let took_effect = match (fault.took_effect, fault.took_effect_ns) {
-            (false, _) => "no".to_owned(),
-            (true, None) => "yes".to_owned(),
-            (true, Some(at)) => format!("after {}", span(at.saturating_sub(fault.from_ns))),
-        };
-        let _ = write!(
-            html,
-            "<tr><td class=\"number\">{}</td><td class=\"number\">{to}</td><td>{} <code>{}</code></td><td>{took_effect}</td><td>{}</td><td>{}</td></tr>",
-            instant(fault.from_ns),
-            prose_html(&fault.sentence),
-            prose_html(&fault.done_text()),
-            prose_html(&fault.observed),
-            escape_html(leaders_elected_during(fault, coverage)),
-        );
-    }
-    html + "</tbody></table>"
 }
 
 fn leaders_elected_during(fault: &FaultSpan, coverage: &Coverage) -> String {
@@ -259,70 +242,73 @@ fn leaders_elected_during(fault: &FaultSpan, coverage: &Coverage) -> String {
 }
 
 /// Renders outcome counts and latencies for each operation type.
-pub(crate) fn render_outcome_table(page: &Page<'_>) -> String {
-    let mut html = String::from("<table><thead><tr><th>Operation</th>");
-    for head in ["ok", "failed", "indeterminate", "p50 latency", "p99 latency", "max latency"] {
-        let _ = write!(html, "<th class=\"number\">{head}</th>");
-    }
-    html += "</tr></thead><tbody>";
+pub(crate) fn render_outcome_table(page: &Page<'_>, unit: AxisUnit) -> Html {
+    let figures = ["ok", "failed", "indeterminate", "p50 latency", "p99 latency", "max latency"];
+    let mut table =
+        Table::new([Column::new("Operation")].into_iter().chain(figures.map(Column::numeric)));
     for function in page.functions {
-        let _ = write!(html, "<tr><td>{}</td>", escape_html(&function.f));
         let counts = [function.ok, function.fail, function.info].map(count);
-        let latency = match function.latency {
-            Some(latency) => [latency.p50_ns, latency.p99_ns, latency.max_ns].map(span),
+        let latencies = match function.latency {
+            Some(it) => [it.p50_ns, it.p99_ns, it.max_ns].map(|time| unit.format_span(time)),
             None => [const { String::new() }; 3],
         };
-        for figure in counts.iter().chain(&latency) {
-            let _ = write!(html, "<td class=\"number\">{figure}</td>");
-        }
-        html += "</tr>";
+        table.push([function.f.clone()].into_iter().chain(counts).chain(latencies).map(Text::name));
     }
-    html + "</tbody></table>"
+    to_html(&[Block::Table(table)])
 }
 
 /// Renders a counterexample's operations as a table, which is the accessible alternative to its
 /// figure.
-pub(crate) fn render_operation_table(shown: &[DisplayedOperation<'_>]) -> String {
-    let mut html = String::from(
-        "<table><thead><tr><th>Process</th><th>Node</th><th>Key</th><th>Operation</th><th>Outcome</th>\
-         <th class=\"number\">Invoked</th><th class=\"number\">Completed</th><th class=\"number\">History lines</th>\
-         <th>Role</th></tr></thead><tbody>",
-    );
-    for shown in shown {
-        let line = shown.line;
-        let (class, outcome) = match line.outcome {
-            _ if shown.culprit => (" class=\"culprit\"", "ok"),
-            Outcome::Ok => ("", "ok"),
-            Outcome::Fail => ("", "failed"),
-            Outcome::Info => ("", "indeterminate"),
-        };
-        let from = line.from_ns.map_or(String::new(), instant);
-        let to = match (line.to_ns, line.ret) {
-            (Some(to), _) => instant(to),
-            (None, Some(_)) => String::new(),
-            (None, None) => "unknown".to_owned(),
-        };
-        let _ = write!(
-            html,
-            "<tr id=\"op={}\"{class}><td>{}</td><td>{}</td><td><code>{}</code></td><td><code>{}</code></td><td>{outcome}</td>\
-             <td class=\"number\">{from}</td><td class=\"number\">{to}</td><td class=\"number\">{}</td><td>{}</td></tr>",
-            line.id.0,
-            escape_html(client_name(line)),
-            escape_html(line.node.as_deref().unwrap_or_default()),
-            escape_html(line.key.as_deref().unwrap_or_default()),
-            escape_html(truncate_with_ellipsis(&line.label, MAX_LABEL_CHARS)),
-            format_line_numbers(shown),
-            shown.caption(),
-        );
+pub(crate) fn render_operation_table(shown: &[DisplayedOperation<'_>], unit: AxisUnit) -> Html {
+    html! {
+        div.scroll { table {
+            thead { tr {
+                th { "Process" } th { "Node" } th { "Key" } th { "Operation" } th { "Outcome" }
+                th.number { "Invoked" } th.number { "Completed" } th.number { "History lines" } th { "Role" }
+            } }
+            tbody { @for shown in shown { (render_operation_row(shown, unit)) } }
+        } }
     }
-    html + "</tbody></table>"
+}
+
+fn render_operation_row(shown: &DisplayedOperation<'_>, unit: AxisUnit) -> Html {
+    let line = shown.line;
+    let completed = match (line.to_ns, line.ret) {
+        (Some(to), _) => unit.format_instant(to),
+        (None, Some(_)) => String::new(),
+        (None, None) => "unknown".to_owned(),
+    };
+    html! {
+        tr class=[shown.culprit.then_some("culprit")] id={ "op=" (line.id.0) } {
+            td { (client_name(line)) }
+            td { (line.node.as_deref().unwrap_or_default()) }
+            td { code { (line.key.as_deref().unwrap_or_default()) } }
+            td { code { (truncate_with_ellipsis(&line.label, MAX_LABEL_CHARS)) } }
+            td {
+                (outcome_word(line.outcome))
+                @if let Some(error) = &line.error { ": " (truncate_with_ellipsis(error, MAX_LABEL_CHARS)) }
+            }
+            td.number { (line.from_ns.map_or(String::new(), |from| unit.format_instant(from))) }
+            td.number { (completed) }
+            td.number { (format_line_numbers(line)) }
+            td { (shown.caption) }
+        }
+    }
+}
+
+pub(super) fn outcome_word(outcome: Outcome) -> &'static str {
+    match outcome {
+        Outcome::Ok => "ok",
+        Outcome::Fail => "failed",
+        Outcome::Info => "indeterminate",
+    }
 }
 
 /// Formats the line numbers of an operation's invocation and completion in the history file.
-fn format_line_numbers(shown: &DisplayedOperation<'_>) -> String {
-    match (shown.line.line, shown.line.end_line) {
+fn format_line_numbers(line: &OperationLine) -> String {
+    match (line.line, line.end_line) {
         (0, _) => String::new(),
-        (from, 0) => from.to_string(),
+        (from, to) if to == 0 || to == from => from.to_string(),
         (from, to) => format!("{from}, {to}"),
     }
 }

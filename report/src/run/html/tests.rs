@@ -99,6 +99,7 @@ fn random_operations(count: u32, seed: u64) -> Vec<OperationLine> {
             label,
             node: Some(format!("n{}", client % 5 + 1)),
             outcome,
+            error: None,
             from_ns: Some(from),
             to_ns: (outcome != Outcome::Info).then_some(from + took),
             call: 2 * id,
@@ -241,9 +242,9 @@ fn guarantees_are_listed_with_their_counterexamples() {
     ];
     let page = render(&results, &operations);
     for part in [
-        "</span></td><td>yes</td><td>held</td><td>tested 12 times</td>",
-        "</span></td><td>no</td><td>not met</td>",
-        "<span class=\"cause\"><span class=\"word\" tabindex=\"0\">monotonic reads violated<",
+        "</a></td><td>yes</td><td>held</td><td>tested 12 times</td>",
+        "</a></td><td>no</td><td>not met</td>",
+        ">monotonic reads violated</a></span></h1>",
         "<li>process ",
     ] {
         assert!(page.contains(part), "{part}");
@@ -268,7 +269,7 @@ fn an_allowed_anomaly_is_not_presented_as_a_failure() {
         Row::new("convergence", true, Status::Held),
     ];
     let page = render(&results, &operations);
-    let main = &page[page.find("<main>").unwrap()..page.find("</main>").unwrap()];
+    let main = &page[page.find("<main>").unwrap()..page.find("id=\"terms\"").unwrap()];
     let (summary, example) = main.split_once("<section id=\"allowed\">").unwrap();
     assert!(summary.contains("Note: the history is not linearizable"), "{summary}");
     assert!(!summary.contains("culprit") && !summary.contains("read 41"), "{summary}");
@@ -392,7 +393,7 @@ fn elements_are_properly_nested() {
     let page = render(&results, &operations);
     let mut open = Vec::new();
     for tag in tag_names(&page) {
-        let empty = ["!doctype", "meta", "link", "br", "path", "circle", "rect", "stop"];
+        let empty = ["!doctype", "meta", "link", "br"];
         match tag.strip_prefix('/') {
             Some(closed) => assert_eq!(open.pop(), Some(closed), "in {open:?}"),
             None if empty.contains(&tag) => {}
@@ -499,7 +500,8 @@ fn a_large_counterexample_keeps_its_proof_and_latest_operations() {
     assert!(drawn.iter().any(|shown| shown.culprit));
     assert!(drawn.is_sorted_by_key(|shown| shown.line.call));
     let page = render(&results, &operations);
-    assert_eq!(page.matches("<a class=\"op ").count(), 60);
+    let rows = page.split_once("picture by-row").unwrap().1;
+    assert_eq!(rows.matches("<a class=\"op ").count(), 60);
     assert!(page.contains("The counterexample has 20"), "the caption gives the total");
 }
 

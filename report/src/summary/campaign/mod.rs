@@ -260,7 +260,7 @@ mod tests {
         let lines: Vec<&str> = text.lines().collect();
         assert!(lines.contains(&"raft with stale|read   7 ok  3 ✗   10 ok"), "{text}");
         assert!(lines.contains(&"paxos                  9 ok  1 !"), "{text}");
-        assert!(text.contains("stale read (linearizable), in 3 of 20 runs (5–36 %)"), "{text}");
+        assert!(text.contains("stale read (not linearizable), in 3 of 20 runs"), "{text}");
         assert_eq!(text.matches("again ").count(), 2, "{text}");
         assert!(text.contains("again      rashomon sim --seed 4"), "{text}");
         assert_eq!(lines[0], "3 violations of 1 kind in 30 runs");

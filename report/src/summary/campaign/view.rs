@@ -58,7 +58,10 @@ fn kind_entry(kind: &Kind, identified: Option<&Identified>, place: &Path) -> Ent
     let directory = first.run.as_ref().map(|run| place.join(run));
     let command = Fact::command_of_run(&first.command, directory.as_deref());
     let mut facts = match short {
-        Some(short) => vec![Fact::example(&short.why), Fact::counterexample(&short.proof)],
+        Some(short) => vec![
+            Fact::example(format!("seed {}, minimised: {}", first.seed, short.why)),
+            Fact::counterexample(&short.proof),
+        ],
         None => vec![
             Fact::example(format!("seed {}: {}", first.seed, first.why)),
             Fact::counterexample(&first.proof),
@@ -96,12 +99,18 @@ fn kind_entry(kind: &Kind, identified: Option<&Identified>, place: &Path) -> Ent
         title += &format!(", minimised to {symptom}");
     }
     let drawn = other_symptom.or(short.map(|short| &short.violation)).unwrap_or(signature);
-    let mut frequency = format_frequency(kind);
-    if let Some(found) =
-        identified.filter(|found| (found.runs_with_symptom as u64) < kind.violations)
-    {
-        frequency += &format!(", {} with this symptom", count(found.runs_with_symptom));
+    let with_symptom = identified.map_or(kind.violations, |found| found.runs_with_symptom as u64);
+    let mut frequency = format_frequency(with_symptom.min(kind.violations), kind);
+    if with_symptom < kind.violations {
+        frequency += &format!(
+            "; other symptoms in {} more",
+            count((kind.violations - with_symptom) as usize)
+        );
     }
+    let rate = kind.rate.map(|rate| {
+        format!("{} of all such runs fail, with 95 % confidence", format_interval(rate))
+    });
+    facts.push(Fact::lines("rate", rate).into_detail());
     Entry {
         trend: kind.trend,
         run,
@@ -112,10 +121,9 @@ fn kind_entry(kind: &Kind, identified: Option<&Identified>, place: &Path) -> Ent
     }
 }
 
-/// Formats the frequency of a kind of violation: `in 3 of 50 runs (2–17 %)`.
-fn format_frequency(kind: &Kind) -> String {
-    let rate = kind.rate.map_or(String::new(), |rate| format!(" ({})", format_interval(rate)));
-    format!("in {} of {}{rate}", count(kind.violations as usize), many(kind.runs as usize, "run"))
+/// Formats how often `kind`, or one of its symptoms, occurred: `in 3 of 50 runs`.
+fn format_frequency(violations: u64, kind: &Kind) -> String {
+    format!("in {} of {}", count(violations as usize), many(kind.runs as usize, "run"))
 }
 
 /// Describes a kind of violation that a previous campaign found, but the current campaign did not.
@@ -132,7 +140,8 @@ fn past_note(past: &Past) -> Note {
             )
         }
     };
-    let frequency = format!("earlier {}; {status}", format_frequency(&past.kind));
+    let frequency =
+        format!("earlier {}; {status}", format_frequency(past.kind.violations, &past.kind));
     let entry = Entry::titled(format!("{system}: {signature}"), frequency);
     Note { topic: Topic::Past, entry: Entry { trend: Some(past.trend), ..entry } }
 }

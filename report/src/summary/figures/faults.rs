@@ -1,8 +1,8 @@
 //! The faults that each store had, and those that it supports but never had.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write;
 
+use maud::{Html, html};
 use rashomon_checker::internal::common::sort;
 use rashomon_harness::internal::text::figures::{count, many};
 use rashomon_nemesis::FaultKind;
@@ -12,7 +12,7 @@ use rashomon_search::triage::record::Ending;
 
 use super::{Runs, Store};
 use crate::document::Block;
-use crate::document::escape::escape_html;
+use crate::document::terms::term_link;
 use crate::document::text::Text;
 
 /// The faults of all runs.
@@ -76,8 +76,7 @@ impl Faults {
             blocks.push(Block::note(
                 "Each figure counts the faults that took effect, out of those injected. \
                  For example, a partition that blocked no message had no effect. A fault \
-                 that lasts for a whole simulated run counts once. The manual's page on faults \
-                 explains each one.",
+                 that lasts for a whole simulated run counts once.",
             ));
         }
         blocks.extend(self.note_on_missing_measures.clone());
@@ -159,26 +158,21 @@ impl StoreFaults {
     }
 
     /// Draws a bar for each fault. Faults of the same kind of `--nemesis` are neighbours.
-    fn draw(&self) -> String {
+    fn draw(&self) -> Html {
         let mut faults = Vec::from_iter(&self.by_name);
         sort::by(&mut faults, |(name, _)| {
             let kind = Measures::nemesis_of(name);
             (kind.is_none(), kind)
         });
-        let mut html = String::from("<ul class=\"fault-counts\">");
-        for (name, Total { injected, effective, runs, .. }) in faults {
-            let percent = 100 * effective / injected.max(&1);
-            // Writing to a string cannot fail.
-            let _ = write!(
-                html,
-                "<li title=\"took effect in {}\"><b>{}</b> <span>{} of {}</span>\
-                 <svg aria-hidden=\"true\"><rect width=\"{percent}%\" height=\"100%\"/></svg></li>",
-                many(*runs, "run"),
-                escape_html(name),
-                count(*effective),
-                count(*injected),
-            );
+        html! {
+            ul.fault-counts {
+                @for (name, Total { injected, effective, runs, .. }) in faults {
+                    li title={ "took effect in " (many(*runs, "run")) } {
+                        b { (term_link(name, name)) } " " span { (count(*effective)) " of " (count(*injected)) }
+                        svg aria-hidden="true" { rect width={ (100 * effective / injected.max(&1)) "%" } height="100%" {} }
+                    }
+                }
+            }
         }
-        html + "</ul>"
     }
 }

@@ -102,7 +102,7 @@ impl<'a> Runs<'a> {
     }
 
     /// Returns how far the runs have got: `12 of 100 runs`. A hunt plans no number of runs.
-    pub(super) fn progress(&self) -> String {
+    pub fn progress(&self) -> String {
         if self.is_hunt() {
             return many(self.all.iter().filter(|run| run.record.round == 0).count(), "run");
         }

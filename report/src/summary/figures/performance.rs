@@ -2,8 +2,8 @@
 //! selects its run.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write;
 
+use maud::{Html, html};
 use rashomon_checker::internal::common::sort;
 use rashomon_harness::internal::text::figures::span;
 use rashomon_search::triage::measures::Measures;
@@ -11,7 +11,6 @@ use rashomon_search::triage::record::Ending;
 
 use super::{Place, Run, Runs, Store};
 use crate::document::Block;
-use crate::document::escape::escape_html;
 
 /// Number of dots in all plots together, unless there are hundreds of stores.
 const DOTS_MAX: usize = 6_000;
@@ -145,14 +144,14 @@ impl Performance {
         let latencies = runs.all.iter().filter_map(|run| run.measures()?.latency);
         let time = Axis::of_times(latencies.flat_map(|latency| [latency.p50_ns, latency.p99_ns]));
         let dots_max = DOTS_MAX / (Metric::ALL.len() * stores.len()).max(1);
-        let (mut performance, mut figures) = (Performance::default(), String::new());
+        let (mut performance, mut figures) = (Performance::default(), Vec::new());
         for metric in Metric::ALL {
             let axis = if metric == Metric::Availability { Axis::Percent } else { time };
-            figures += &Plot { metric, axis, dots_max }.draw(&stores, &mut performance);
+            figures.extend(Plot { metric, axis, dots_max }.draw(&stores, &mut performance));
         }
         if !figures.is_empty() {
             performance.blocks = vec![
-                Block::Figure(format!("<div class=\"strips\">{figures}</div>")),
+                Block::Figure(html! { div.strips { @for figure in figures { (figure) } } }),
                 Block::note(
                     "Each mark is a run, with the first at the top: ● valid, ■ violation, ○ no verdict. \
                      Select one to open it. Availability is the share of the workload's time outside \
@@ -167,25 +166,29 @@ impl Performance {
 }
 
 impl Plot {
-    /// Draws a strip for each store that has values. Returns an empty string if none has.
-    fn draw(&self, stores: &[Store<'_>], links: &mut Performance) -> String {
-        let strips: String = stores.iter().filter_map(|store| self.strip(store, links)).collect();
+    /// Draws a strip for each store that has values. Returns `None` if none has.
+    fn draw(&self, stores: &[Store<'_>], links: &mut Performance) -> Option<Html> {
+        let strips: Vec<Html> =
+            stores.iter().filter_map(|store| self.strip(store, links)).collect();
         if strips.is_empty() {
-            return strips;
+            return None;
         }
-        let label = |(percent, label): (usize, String)| {
-            let anchor = match percent {
-                0 => "start",
-                100 => "end",
-                _ => "middle",
-            };
-            format!("<text x=\"{percent}%\" y=\"13\" text-anchor=\"{anchor}\">{label}</text>")
+        let anchor = |percent: usize| match percent {
+            0 => "start",
+            100 => "end",
+            _ => "middle",
         };
-        let labels: String = self.ticks().map(label).collect();
-        let title = self.metric.title();
-        format!(
-            "<figure><h3>{title}</h3>{strips}<svg class=\"scale\" height=\"18\">{labels}</svg></figure>"
-        )
+        Some(html! {
+            figure {
+                h3 { (self.metric.title()) }
+                @for strip in strips { (strip) }
+                svg.scale height="18" {
+                    @for (percent, label) in self.ticks() {
+                        text x={ (percent) "%" } y="13" text-anchor=(anchor(percent)) { (label) }
+                    }
+                }
+            }
+        })
     }
 
     /// Returns the position of each tick in per cent, and its label.
@@ -195,7 +198,7 @@ impl Plot {
         labels.into_iter().enumerate().map(move |(tick, label)| (100 * tick / intervals, label))
     }
 
-    fn strip(&self, store: &Store<'_>, links: &mut Performance) -> Option<String> {
+    fn strip(&self, store: &Store<'_>, links: &mut Performance) -> Option<Html> {
         let dots = Vec::from_iter(store.runs.iter().enumerate().filter_map(|(index, run)| {
             let depth = (index as f64 + 0.5) / store.runs.len() as f64;
             Some(Dot { run: *run, value: self.metric.value(run.measures()?)?, depth })
@@ -204,29 +207,28 @@ impl Plot {
         let mut values = Vec::from_iter(dots.iter().map(|dot| dot.value));
         let middle = (values.len() - 1) / 2;
         let median = *values.select_nth_unstable(middle).1;
-        let mut html = format!(
-            "<p><b>{}</b> <span>typically {}, at worst <a href=\"#run={}\">{} with seed {}</a></span></p>\
-             <svg class=\"strip\" height=\"{STRIP_HEIGHT}\" aria-hidden=\"true\">",
-            escape_html(&store.name),
-            self.metric.format(median),
-            worst.run.place,
-            self.metric.format(worst.value),
-            worst.run.record.seed,
-        );
-        // Writing to a string cannot fail.
-        for (percent, _) in self.ticks() {
-            let _ = write!(html, "<line x1=\"{percent}%\" x2=\"{percent}%\" y2=\"100%\"/>");
-        }
         let mut shown = self.without_hidden(dots);
         shown.retain(|dot| !std::ptr::eq(dot.run.record, worst.run.record));
         // Later dots cover earlier ones.
         sort::by(&mut shown, |dot| dot.run.record.ending);
-        for dot in shown.iter().chain([&worst]) {
-            html += &self.draw_dot(dot);
-            links.plotted.insert(dot.run.place);
-        }
+        shown.push(worst);
+        links.plotted.extend(shown.iter().map(|dot| dot.run.place));
         links.outliers.insert(worst.run.place);
-        Some(html + "</svg>")
+        Some(html! {
+            p {
+                b { (store.name) } " "
+                span {
+                    "typically " (self.metric.format(median)) ", at worst "
+                    a href=(format!("#run={}", worst.run.place)) {
+                        (self.metric.format(worst.value)) " with seed " (worst.run.record.seed)
+                    }
+                }
+            }
+            svg.strip height=(STRIP_HEIGHT) aria-hidden="true" {
+                @for (percent, _) in self.ticks() { line x1={ (percent) "%" } x2={ (percent) "%" } y2="100%" {} }
+                @for dot in &shown { (self.draw_dot(dot)) }
+            }
+        })
     }
 
     /// If there are too many `dots`, keeps only the worst of those that are close together.
@@ -248,20 +250,19 @@ impl Plot {
         kept.into_values().collect()
     }
 
-    fn draw_dot(&self, dot: &Dot<'_>) -> String {
-        let x = 100.0 * self.axis.position(dot.value);
+    fn draw_dot(&self, dot: &Dot<'_>) -> Html {
+        let x = format!("{:.1}%", 100.0 * self.axis.position(dot.value));
         let y = STRIP_MARGIN + (dot.depth * (STRIP_HEIGHT - 2 * STRIP_MARGIN) as f64) as usize;
         let shape = match dot.run.record.ending {
-            Ending::Valid => format!("<circle cx=\"{x:.1}%\" cy=\"{y}\" r=\"3.5\"/>"),
-            Ending::Violation => {
-                format!("<rect x=\"{x:.1}%\" y=\"{y}\" width=\"7\" height=\"7\"/>")
-            }
-            _ => format!("<circle class=\"open\" cx=\"{x:.1}%\" cy=\"{y}\" r=\"3.5\"/>"),
+            Ending::Valid => html! { circle cx=(x) cy=(y) r="3.5" {} },
+            Ending::Violation => html! { rect x=(x) y=(y) width="7" height="7" {} },
+            _ => html! { circle.open cx=(x) cy=(y) r="3.5" {} },
         };
-        let place = dot.run.place;
-        let (seed, value) = (dot.run.record.seed, self.metric.format(dot.value));
-        format!(
-            "<a href=\"#run={place}\" tabindex=\"-1\"><title>seed {seed}: {value}</title>{shape}</a>"
-        )
+        html! {
+            a href=(format!("#run={}", dot.run.place)) tabindex="-1" {
+                title { "seed " (dot.run.record.seed) ": " (self.metric.format(dot.value)) }
+                (shape)
+            }
+        }
     }
 }

@@ -6,6 +6,7 @@
 use std::cmp::Reverse;
 use std::path::Path;
 
+use maud::html;
 use rashomon_checker::internal::common::sort;
 use rashomon_harness::internal::text::figures::count;
 use rashomon_search::campaign::minimised::MinimisedRun;
@@ -159,11 +160,9 @@ impl Grid {
 
     /// Returns the place in which the script draws the grid.
     pub(in crate::summary) fn blocks(&self) -> Vec<Block> {
-        let mut blocks = vec![Block::Figure(
-            "<div id=\"grid\"><p class=\"needs-script\">The grid needs JavaScript. \
-             The rest of this page works without it.</p></div>"
-                .to_owned(),
-        )];
+        let mut blocks = vec![Block::Figure(html! {
+            div #grid { p.needs-script { "The grid needs JavaScript. The rest of this page works without it." } }
+        })];
         if self.omitted_seeds > 0 {
             let omitted = count(self.omitted_seeds as usize);
             let note = format!(

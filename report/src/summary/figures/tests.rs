@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::Runs;
 use crate::summary::campaign::view::view;
-use crate::summary::page::Stage;
+use crate::summary::stage::Stage;
 
 const PAGE_BYTES_MAX: usize = 5_000_000;
 

@@ -136,11 +136,11 @@ fn a_title_names_a_crash_point_only_after_minimising_showed_the_need() {
     let (mut hunt, point) = (Hunt::default(), disk_call_point(1));
     hunt.add(entry.clone());
     let title = |hunt: &Hunt| summary(hunt).bugs.remove(0).title;
-    assert_eq!((&*title(&hunt), hunt.unminimised().len()), ("stale read (linearizable)", 1));
+    assert_eq!((&*title(&hunt), hunt.unminimised().len()), ("stale read (not linearizable)", 1));
     let shows = |it: &Timeline| it.targeted_crash_points().any(|it| *it == point);
     let found = minimise_against(&timeline_with_six_crashes(), shows).0;
     hunt.add(entry.with_reproduction(Reproduction::new(found, "again".into())));
-    let expected = format!("stale read (linearizable) after kill when a node {point}");
+    let expected = format!("stale read (not linearizable) after kill when a node {point}");
     assert_eq!((title(&hunt), hunt.unminimised().len()), (expected, 0));
 }
 

@@ -239,7 +239,7 @@ impl<R: Replica, W> World<R, W> {
             Part::Process | Part::Clock => "it is out of memory",
         };
         self.stats.disk_failures += u64::from(part == Part::Disk);
-        self.log(|| format!("{id} stops because {reason}"));
+        self.log_for(id, || format!("stops because {reason}"));
         self.crash_unscheduled(id, CrashCause::NoResource(reason));
         WorldEvent::Stopped(id)
     }

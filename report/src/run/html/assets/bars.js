@@ -96,7 +96,7 @@ export function paintPointed(c, state) {
 export function paintOrder(c, state) {
   const { orders, selected, view, layout, lanes, palette } = state;
   const order = orders.get(selected);
-  if (!order) return;
+  if (!order || !state.showsOrder) return;
   const { rows, points } = order;
   const middle = (i) => layout.top + lanes.of[i] * layout.laneHeight + 3 + ((lanes.row[i] + 0.5) * (layout.laneHeight - 6)) / lanes.depth[lanes.of[i]];
   const step = rows.indexOf(selected);
@@ -119,13 +119,13 @@ export function paintOrder(c, state) {
 }
 
 // Behind the bar, or before it where the edge is near; not at all if a neighbour is.
-function callouts(c, { view, palette, layout, ops, lanes, emphasis, culprit }) {
+function callouts(c, { view, palette, layout, ops, lanes, emphasis, culprit, shown }) {
   if (layout.laneHeight < 15) return;
   emphasis.lists.forEach((list, lane) => {
     const y = layout.top + (lane + 0.5) * layout.laneHeight + 0.5;
     list.forEach((i, k) => {
       const [from, to] = [view.x(ops.from[i]), view.x(lanes.end[i])];
-      const words = i === culprit && !ops.execution(i) ? `${ops.label[i]}: cannot be linearized` : ops.label[i];
+      const words = i === culprit && !ops.execution(i) ? `${ops.label[i]}: ${shown.get(i)}` : ops.label[i];
       const width = words.length * CHARACTER;
       if (to - from > ops.label[i].length * CHARACTER || to < view.left || from > view.left + view.width) return;
       const before = k > 0 ? view.x(lanes.end[list[k - 1]]) : view.left;

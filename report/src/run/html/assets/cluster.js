@@ -16,11 +16,17 @@ export function readNodes({ nodes, faults, leaders, clocks = {} }) {
         .filter(([node]) => node === name)
         .map(([, condition, words]) => ({ fault, condition, words, from: fault.from, to: fault.to ?? Infinity })),
     ),
-    // Until another one leads; whether it knows is another question.
+    // Until it goes down or another one leads; whether it knows is another question.
     leads: leaders.flatMap(({ at, node, term }, k) =>
-      node === name ? [{ from: at, to: leaders[k + 1]?.at ?? Infinity, term }] : [],
+      node === name ? [{ from: at, to: Math.min(leaders[k + 1]?.at ?? Infinity, nextDown(faults, name, at)), term }] : [],
     ),
   }));
+}
+
+// When a node next goes down after a time.
+function nextDown(faults, name, after) {
+  const isDown = ([node, condition]) => node === name && condition === "down";
+  return faults.find((fault) => fault.took_effect && fault.from >= after && fault.nodes.some(isDown))?.from ?? Infinity;
 }
 
 export function paintNodes(c, state) {
@@ -93,7 +99,7 @@ function paintClock(c, { view, palette }, readings, y, height) {
   });
 }
 
-const SAID = { down: "down", paused: "paused", cut: "cut off" };
+const SAID = { down: "down", paused: "paused", cut: "in a minority" };
 
 function paintSpell(c, palette, condition, x, y, width, height) {
   if (condition === "impaired") {

@@ -54,6 +54,7 @@ export function expand(columns) {
     f: (i) => functions[f[i]],
     key: (i) => keys[key[i]],
     node: (i) => nodes[node[i]],
+    error: (i) => columns.errors[columns.error[i]],
     // The tests and output of a row that is an execution of a command.
     execution: (i) => executions[i - firstExecution],
     areExecutions: count > 0 && firstExecution === 0,
@@ -91,3 +92,4 @@ function search(numbers, wanted) {
 }
 
 export const OUTCOMES = ["ok", "fail", "info"];
+export const OUTCOME_WORDS = ["ok", "failed", "indeterminate"];

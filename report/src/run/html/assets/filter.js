@@ -1,15 +1,20 @@
-// The filter's small language: `key:x1,x2 f:read type:info lat>50ms during:cut !node:n3 text`.
-// All terms must hold; a comma means "or", a `!` "not"; a bare word is looked for in the label.
+// The filter's small language: `key:x1,x2 f:read type:failed lat>50ms during:partition !node:n3 text`.
+// All terms must hold; a comma means "or", a `!` "not"; a bare word is looked for in all that the page shows.
 
-import { UNKNOWN } from "./decode.js";
+import { OUTCOME_WORDS, UNKNOWN } from "./decode.js";
+import { processName } from "./lanes.js";
 
 const UNITS = { us: 1, "µs": 1, ms: 1e3, s: 1e6 };
-export const FIELDS = "key, p, f, type, node, lat, during, is";
+export const FIELDS = "key, process, f, type, node, lat, during, is";
 
 // A test on operations, or what is wrong with the text. `world` knows operations and faults.
 export function parseFilter(text, world) {
   const tests = [];
-  for (const word of text.trim().split(/\s+/).filter(Boolean)) {
+  // The page names things as in `process 22`.
+  const fielded = text
+    .replace(/(?<=^|[\s!])(process|key|node) +(?=[^\s:<>]+(\s|$))/g, "$1:")
+    .replace(/(?<=^|[\s!])final reader \d+/g, 'process:"$&"');
+  for (const word of fielded.match(/(?:"[^"]*"|\S)+/g) ?? []) {
     const not = word.startsWith("!");
     const test = parseTerm(not ? word.slice(1) : word, world);
     if (typeof test === "string") return { error: test };
@@ -19,52 +24,92 @@ export function parseFilter(text, world) {
 }
 
 function parseTerm(term, world) {
-  const { ops } = world;
-  const latency = /^lat([<>])(\d+(?:\.\d+)?)(us|µs|ms|s)$/.exec(term);
-  if (latency) {
-    const limit = Number(latency[2]) * UNITS[latency[3]];
-    const took = (i) => ops.to[i] - ops.from[i];
-    return latency[1] === ">"
-      ? (i) => ops.to[i] !== UNKNOWN && took(i) > limit
-      : (i) => ops.to[i] !== UNKNOWN && took(i) < limit;
+  if (/^lat[<>:]/.test(term)) return latency(term, world);
+  const [, field, values] = /^([a-z]+):(.+)$/s.exec(term) ?? [];
+  if (Object.hasOwn(FIELD_TESTS, field)) {
+    const tests = (values.match(/(?:"[^"]*"|[^,])+/g) ?? []).map((value) => FIELD_TESTS[field](value, world));
+    return tests.find((test) => typeof test === "string") ?? ((i) => tests.some((test) => test(i)));
   }
-  if (/^lat[<>:]/.test(term)) return "invalid latency filter; write it like lat>50ms or lat<2s";
-  const parts = /^([a-z]+):(.+)$/s.exec(term);
-  if (!parts) {
-    const word = term.toLowerCase();
-    const has = (text) => text.toLowerCase().includes(word);
-    const isPrinted = (execution) => execution !== undefined && (has(execution.output) || execution.failed.some(has));
-    return (i) => ops.key(i) === term || has(ops.label[i]) || isPrinted(ops.execution(i));
-  }
-  const values = parts[2].split(",");
-  switch (parts[1]) {
-    case "key":
-      return (i) => values.includes(ops.key(i));
-    case "p":
-    case "process":
-      return (i) => values.includes(String(ops.process[i]));
-    case "f":
-      return (i) => values.includes(ops.f(i));
-    case "node":
-      return (i) => values.includes(ops.node(i));
-    case "type":
-      return (i) => values.includes(world.outcomes[ops.outcome[i]]);
-    case "is":
-      return (i) => values.includes("violation") && world.shown.has(i);
-    case "during":
-      return during(values, world);
-    default:
-      return `unknown field ${parts[1]}; expected one of ${FIELDS}`;
-  }
+  const unknown = field ? `unknown field ${field}; expected one of ${FIELDS}` : `nothing on this timeline has “${term}”`;
+  return anywhere(term, world, unknown);
+}
+
+// `test` if some operation passes it, and else `problem`.
+function known({ ops }, test, problem) {
+  return ops.order.some(test) ? test : problem;
+}
+
+// Whether `name` is `value`, which may be in quotes.
+const isNamed = (name, value) => name === value || `"${name}"` === value;
+
+const having = (noun, of) => (value, world) =>
+  known(world, (i) => isNamed(of(world.ops, i), value), `no operation has the ${noun} “${value}”`);
+
+function ofProcess(value, world) {
+  const { ops, lanes } = world;
+  const test = (i) =>
+    String(ops.process[i]) === value || isNamed(processName(world, ops.process[i]), value) || lanes.names[lanes.of[i]] === `process ${value}`;
+  return known(world, test, `no operation has the process “${value}”`);
+}
+
+function ofType(value, { ops, outcomes }) {
+  const ofExecutions = ["passed", "failed", "unavailable"];
+  const outcome = Math.max(...[outcomes, OUTCOME_WORDS, ofExecutions].map((words) => words.indexOf(value.toLowerCase())));
+  return outcome < 0 ? `unknown type ${value}; expected one of ${OUTCOME_WORDS.join(", ")}` : (i) => ops.outcome[i] === outcome;
 }
 
 // Whether an operation was under way while such a fault stood, by kind or number; `fault` is any.
-function during(values, { ops, faults }) {
-  const wanted = faults.filter(
-    (fault) => values.includes("fault") || values.includes(fault.kind) || values.includes(String(fault.id)),
-  );
+function during(value, { ops, faults }) {
+  const wanted = faults.filter((fault) => ["fault", fault.kind, fault.name, String(fault.id)].includes(value.toLowerCase()));
+  if (wanted.length === 0) {
+    const names = [...new Set(faults.map((fault) => fault.name))].join(", ");
+    return `this timeline has no fault “${value}”${names && `, only ${names}`}`;
+  }
   return (i) => {
     const to = ops.to[i] === UNKNOWN ? Infinity : ops.to[i];
     return wanted.some((fault) => fault.from <= to && ops.from[i] <= (fault.to ?? Infinity));
   };
+}
+
+function ofViolationOnly(value, { shown }) {
+  if (!["violation", "counterexample"].includes(value.toLowerCase())) return `unknown filter is:${value}; expected is:violation`;
+  return shown.size > 0 ? (i) => shown.has(i) : "this timeline has no counterexample";
+}
+
+const FIELD_TESTS = {
+  key: having("key", (ops, i) => ops.key(i)),
+  f: having("function", (ops, i) => ops.f(i)),
+  function: having("function", (ops, i) => ops.f(i)),
+  node: having("node", (ops, i) => ops.node(i)),
+  p: ofProcess,
+  process: ofProcess,
+  type: ofType,
+  outcome: ofType,
+  is: ofViolationOnly,
+  during,
+  fault: during,
+};
+
+function latency(term, { ops, timed }) {
+  const [, sign, number, unit] = /^lat([<>])(\d+(?:\.\d+)?)(us|µs|ms|s)?$/.exec(term) ?? [];
+  if (timed !== true && (!sign || unit)) return "these times have no unit; write the latency filter like lat>50";
+  if (timed === true && !unit) return "invalid latency filter; write it like lat>50ms or lat<2s";
+  const limit = Number(number) * (UNITS[unit] ?? 1);
+  const took = (i) => ops.to[i] - ops.from[i];
+  return (i) => ops.to[i] !== UNKNOWN && (sign === ">" ? took(i) > limit : took(i) < limit);
+}
+
+// A word without a field: an outcome, a fault, a name, or a part of an operation's text.
+function anywhere(term, world, problem) {
+  const { ops, shown } = world;
+  const word = term.toLowerCase();
+  const has = (text) => text.toLowerCase().includes(word);
+  const isPrinted = (execution) => execution !== undefined && (has(execution.output) || execution.failed.some(has));
+  const inName = (i) => !/^\d+$/.test(word) && has(processName(world, ops.process[i]));
+  const inText = (i) =>
+    ops.key(i) === term || ops.node(i) === term || [ops.label[i], ops.error(i), shown.get(i) ?? ""].some(has) ||
+    inName(i) || isPrinted(ops.execution(i));
+  const meanings = /^\d+$/.test(word) ? [] : [ofType, during, ofViolationOnly];
+  const meaning = meanings.map((of) => of(word, world)).find((test) => typeof test !== "string");
+  return meaning ?? known(world, inText, problem);
 }

@@ -83,8 +83,8 @@ export function listen(surface, state, act) {
 
 function wheel(event, view, act) {
   const sideways = Math.abs(event.deltaX) > Math.abs(event.deltaY);
-  // With everything in sight the wheel has nothing to do here, and the page may scroll.
-  if (view.isWhole && (sideways || event.deltaY > 0)) return;
+  // The wheel alone scrolls the page. A pinch on a touchpad counts as the wheel with Ctrl.
+  if (sideways ? view.isWhole : !event.ctrlKey && !event.metaKey) return;
   event.preventDefault();
   const pixels = event.deltaMode === 0 ? 1 : 20;
   if (sideways) act.move(() => view.pan(event.deltaX * pixels));
@@ -122,5 +122,5 @@ const KEYS = {
   f: (act) => act.stepFault(1),
   F: (act) => act.stepFault(-1),
   Escape: (act) => act.select(-1),
-  "/": (act) => act.focusFilter(),
+  "/": (act) => act.page.filter.focus(),
 };

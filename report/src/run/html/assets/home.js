@@ -3,7 +3,7 @@
 import { element } from "./dom.js";
 import { count } from "./format.js";
 import { heatMap } from "./heat.js";
-import { Rows, since } from "./rows.js";
+import { CAMPAIGN_STATES, Rows, STATES, since } from "./rows.js";
 import { trend } from "./trend.js";
 
 // What is left for the columns of a heat map beside its names; on a phone the first of them stands above.
@@ -20,9 +20,15 @@ function showTrend(place, rows) {
   return place.replaceChildren(element("h2", {}, "Violations in single runs, by day"), heatMap(map, room(place.clientWidth)));
 }
 
+// A campaign with the fields by which runs are filtered. Before its end, only a violation is a verdict.
+function likeRun(it) {
+  const hasVerdict = it.stage === "finished" || (it.stage === "interrupted" && it.verdict === "violation");
+  return { ...it, state: hasVerdict ? it.verdict : it.stage, why: it.sentence };
+}
+
 function campaign(it) {
   const href = [".", encodeURIComponent(it.run), "summary.html"].filter(Boolean).join("/");
-  return element("a", { class: `campaign ${it.verdict}`, href }, element("span", { class: "state" }, it.verdict.toUpperCase()),
+  return element("a", { class: `campaign ${it.state}`, href }, element("span", { class: "state" }, it.state.toUpperCase()),
     element("b", {}, it.run), element("span", {}, it.sentence), element("time", {}, since(Date.now() / 1000 - it.at)));
 }
 
@@ -35,9 +41,9 @@ function showCampaigns(place, campaigns) {
 const isSingle = (run) => !run.run.includes("/");
 
 // How many rows there are of each state; a click lists those runs.
-function showTally(place, rows, campaigns) {
-  const of = (state) => rows.runs.filter((run) => run.state === state).length + campaigns.filter((it) => it.verdict === state).length;
-  const parts = ["running", "violation", "unknown", "valid"].map((state) => [of(state), state]).filter(([number]) => number > 0);
+function showTally(place, rows) {
+  const of = (state) => [...rows.runs, ...rows.campaigns].filter((run) => run.state === state).length;
+  const parts = [...STATES, ...CAMPAIGN_STATES].map((state) => [of(state), state]).filter(([number]) => number > 0);
   const word = (number, state) => (state === "violation" && number > 1 ? "violations" : state);
   place.replaceChildren(...parts.map(([number, state]) => element("button", { type: "button", class: state, click: () => rows.filterBy(state) }, `${count(number)} ${word(number, state)}`)));
 }
@@ -45,9 +51,9 @@ function showTally(place, rows, campaigns) {
 function begin() {
   const at = (id) => document.getElementById(id);
   const home = JSON.parse(at("home").textContent);
-  const rows = new Rows(at("runs"), home.runs.filter(isSingle));
-  showCampaigns(at("campaigns"), home.campaigns);
-  showTally(at("tally"), rows, home.campaigns);
+  const list = (campaigns) => showCampaigns(at("campaigns"), campaigns);
+  const rows = new Rows(at("filter"), at("runs"), home.runs.filter(isSingle), home.campaigns.map(likeRun), list);
+  showTally(at("tally"), rows);
   showTrend(at("trend"), rows);
   if (!("live" in document.body.dataset)) return;
   // The server sends what is new or has changed.
@@ -56,9 +62,9 @@ function begin() {
     const changed = new Set(news.runs.map((run) => run.run));
     const gone = new Set(news.gone);
     rows.runs = [...news.runs.filter(isSingle), ...rows.runs.filter((run) => !changed.has(run.run) && !gone.has(run.run))];
+    if (news.campaigns) rows.campaigns = news.campaigns.map(likeRun);
     rows.choose();
-    if (news.campaigns) showCampaigns(at("campaigns"), (home.campaigns = news.campaigns));
-    showTally(at("tally"), rows, home.campaigns);
+    showTally(at("tally"), rows);
     if (news.runs.some((run) => run.state === "violation")) showTrend(at("trend"), rows);
   });
 }

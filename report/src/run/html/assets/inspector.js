@@ -3,6 +3,7 @@
 import { OUTCOMES, UNKNOWN } from "./decode.js";
 import { element } from "./dom.js";
 import { count, duration, instant } from "./format.js";
+import { processName } from "./lanes.js";
 
 const MEANING = {
   ok: "ok: took effect",
@@ -12,7 +13,7 @@ const MEANING = {
 
 // Fills the panel for an operation, or says how to choose one. `act` carries out what it offers.
 export function inspect(panel, state, i, act) {
-  panel.replaceChildren(...(i < 0 ? legend(state) : (state.ops.execution(i) ? executionDetails : details)(state, i, act)));
+  panel.replaceChildren(...(i < 0 ? invitation(state) : (state.ops.execution(i) ? executionDetails : details)(state, i, act)));
   const output = panel.querySelector("pre");
   if (output) output.scrollTop = output.scrollHeight;
 }
@@ -55,11 +56,12 @@ function details(state, i, act) {
   const open = ops.to[i] === UNKNOWN;
   const part = state.shown.get(i);
   const rows = [
-    ["Process", state.clients[ops.process[i]] ?? `${ops.process[i]} (${state.lanes.names[state.lanes.of[i]]})`],
+    ["Process", processName(state, ops.process[i]).replace(/^process /, "")],
     ["Node", ops.node(i)],
     ["Key", ops.key(i)],
     ["Function", ops.f(i)],
     ["Outcome", MEANING[outcome]],
+    ["Error", ops.error(i)],
     ["Invoked", instant(ops.from[i], timed)],
     ["Completed", open ? "unknown" : instant(ops.to[i], timed)],
     ["Latency", open ? "" : duration(ops.to[i] - ops.from[i], timed)],
@@ -69,8 +71,9 @@ function details(state, i, act) {
   const list = definitions(rows);
   const button = (words, filter) => element("button", { type: "button", click: () => act.filter(filter) }, words);
   const more = [element("button", { type: "button", click: () => act.zoomTo(i) }, "Zoom to operation")];
-  if (ops.key(i) && !/[\s,]/.test(ops.key(i))) more.push(button("Same key", `key:${ops.key(i)}`));
-  more.push(button("Same process", `p:${ops.process[i]}`));
+  if (ops.key(i)) more.push(button("Same key", /^[^"].*[\s,]/.test(ops.key(i)) ? `key:"${ops.key(i)}"` : `key:${ops.key(i)}`));
+  const name = processName(state, ops.process[i]);
+  more.push(button("Same process", name === `process ${ops.process[i]}` ? name : `process:"${name}"`));
   return [
     element("h3", {}, element("code", {}, ops.label[i])),
     ...(part === undefined ? [] : [element("p", { class: i === state.culprit ? "part culprit" : "part" }, part || "part of the counterexample")]),
@@ -108,9 +111,9 @@ function placeInOrder({ ops, orders, timed }, i, act) {
 // Everything about a fault: what it did to whom, and when.
 export function inspectFault(panel, state, fault, act) {
   const rows = [
-    ["Fault", `${fault.id}: ${fault.done || fault.kind}`],
-    ["From", instant(fault.from, true, 1e6)],
-    ["To", fault.to === null ? "the end" : `${instant(fault.to, true, 1e6)} (lasted ${duration(fault.to - fault.from, true)})`],
+    ["Fault", `${fault.id}: ${fault.name}`],
+    ["From", instant(fault.from, state.timed, 1e6)],
+    ["To", fault.to === null ? "the end" : `${instant(fault.to, state.timed, 1e6)} (lasted ${duration(fault.to - fault.from, state.timed)})`],
     ["Effect", fault.took_effect ? fault.observed || "yes" : "none observed"],
     ...fault.nodes.map(([node, , words]) => [node, words]),
   ];
@@ -127,32 +130,9 @@ export function inspectFault(panel, state, fault, act) {
   );
 }
 
-function legend({ ops, orders }) {
-  const item = (kind, words) => element("li", {}, element("i", { class: `key ${kind}` }), words);
-  if (ops.areExecutions) {
-    return [
-      element("h3", {}, "No execution selected"),
-      element("p", {}, "Hover over or click an execution for its tests and output, or use the arrow keys."),
-      element("ul", { class: "legend" },
-        item("ok", "passed"),
-        item("alarming", "failed"),
-        item("inconclusive", "unavailable, killed or all skipped"),
-        item("culprit", "first violation"),
-        item("fault", "active fault"),
-      ),
-    ];
-  }
-  return [
-    element("h3", {}, "No operation selected"),
-    element("p", {}, `Hover over or click an operation, or use the arrow keys.${orders.size > 0 ? " Selecting one shows the linearization points of its key." : ""}`),
-    element("ul", { class: "legend" },
-      item("ok", "ok"),
-      item("fail", "failed"),
-      item("info", "indeterminate (outcome unknown)"),
-      item("culprit", "cannot be linearized"),
-      item("fault", "active fault"),
-    ),
-  ];
+function invitation({ ops }) {
+  const [noun, more] = ops.areExecutions ? ["execution", " for its tests and output"] : ["operation", ""];
+  return [element("h3", {}, `No ${noun} selected`), element("p", {}, `Hover over or click an ${noun}${more}, or use the arrow keys.`)];
 }
 
 // The operation as a sentence, for the live region.
@@ -164,7 +144,7 @@ export function spoken(state, i) {
   const at = ops.node(i) ? ` at ${ops.node(i)}` : "";
   const key = ops.key(i) ? ` on ${ops.key(i)}` : "";
   const part = state.shown.get(i) ? `, ${state.shown.get(i)}` : "";
-  return `${ops.label[i]}${key}, ${state.clients[ops.process[i]] ?? `process ${ops.process[i]}`}${at}, ${MEANING[OUTCOMES[ops.outcome[i]]].split(":")[0]}, ${instant(ops.from[i], timed, 1e5)}, ${took}${part}`;
+  return `${ops.label[i]}${key}, ${processName(state, ops.process[i])}${at}, ${MEANING[OUTCOMES[ops.outcome[i]]].split(":")[0]}, ${instant(ops.from[i], timed, 1e5)}, ${took}${part}`;
 }
 
 // What is in sight, in words.

@@ -1,19 +1,26 @@
 // Which operation is drawn in which lane. A client that is not sure of an operation goes on as a
-// new process, `stride` further on; all processes of one client share its lane. Those of the violation come
-// first, then clients with names. Many clients share lanes, each with a row of its own in them.
+// new process, `stride` further on; they share a lane, which is named after the first. Each process of the violation
+// has its own, and those come first, then clients with names. Many clients share lanes, each with a row of its own in them.
 
 import { UNKNOWN } from "./decode.js";
 
 const MOST_LANES = 20;
 
+// The name of a process, as in the counterexample.
+export function processName({ clients, finalReaders }, process) {
+  return clients[process] ?? (process >= finalReaders ? `final reader ${process - finalReaders + 1}` : `process ${process}`);
+}
+
 export function assignLanes(ops, report) {
   const { stride, finalReaders, clients: named, shown } = report;
-  const client = (process) => named[process] ?? (process >= finalReaders ? Infinity : process % stride);
+  const concerned = Object.keys(shown ?? {}).map((id) => ops.rowOf.get(Number(id))).filter((i) => i !== undefined);
+  const apart = new Set(concerned.map((i) => ops.process[i]));
+  const worker = (process) => named[process] ?? (process >= finalReaders ? Infinity : process % stride);
+  const client = (process) => (apart.has(process) ? processName(report, process) : worker(process));
   const isName = (client) => typeof client === "string";
-  const order = (a, b) => isName(b) - isName(a) || (isName(a) ? a.localeCompare(b) : a - b || 0);
+  const order = (a, b) => isName(b) - isName(a) || (isName(a) ? a.localeCompare(b, "en", { numeric: true }) : a - b || 0);
   const clients = [...new Set(Array.from(ops.process, client))].sort(order);
-  const concerned = Object.keys(shown ?? {}).map((id) => ops.rowOf.get(Number(id)));
-  const first = new Set(concerned.filter((i) => i !== undefined).map((i) => client(ops.process[i])));
+  const first = new Set(Array.from(apart, client));
   const groups = pool(clients, first);
   const place = new Map(groups.flatMap((group, lane) => group.map((client, row) => [client, [lane, row]])));
   const of = new Uint16Array(ops.count);
@@ -23,8 +30,8 @@ export function assignLanes(ops, report) {
   const end = Float64Array.from(ops.to);
   let latest = 0;
   for (const i of ops.order) {
-    const own = client(ops.process[i]);
-    [of[i], row[i]] = place.get(own);
+    const own = worker(ops.process[i]);
+    [of[i], row[i]] = place.get(client(ops.process[i]));
     lists[of[i]].push(i);
     latest = Math.max(latest, ops.from[i], ops.to[i]);
     // One without a known end is open, and drawn up to the client's next operation.
@@ -33,8 +40,9 @@ export function assignLanes(ops, report) {
     last.set(own, i);
   }
   for (const i of last.values()) if (ops.to[i] === UNKNOWN) end[i] = latest;
-  const name = (client) => (isName(client) ? client : client === Infinity ? "final reads" : `client ${client}`);
-  const names = groups.map((group) => (group.length === 1 ? name(group[0]) : `${group[0]} to ${group.at(-1)}`));
+  const numbered = (list) => `process ${ops.process[list[0]]}${ops.process[list[0]] === ops.process[list.at(-1)] ? "" : "+"}`;
+  const name = (client, lane) => (isName(client) ? client : client === Infinity ? "final readers" : numbered(lists[lane]));
+  const names = groups.map((group, lane) => (group.length === 1 ? name(group[0], lane) : `${group[0]} to ${group.at(-1)}`));
   return { of, row, names, depth: groups.map((group) => group.length), lists: lists.map((list) => Int32Array.from(list)), end };
 }
 

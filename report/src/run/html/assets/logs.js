@@ -1,6 +1,7 @@
 // The merged logs: filters by node and text, and follows the timeline.
 
 import { element } from "./dom.js";
+import { unfold } from "./folds.js";
 
 export class LogView {
   constructor(box) {
@@ -13,10 +14,12 @@ export class LogView {
     this.search = element("input", { type: "search", placeholder: "Search the logs", "aria-label": "Filter the logs", input: () => this.filter() });
     box.before(element("p", { class: "log-filter" }, ...nodes.map((node) => this.checkbox(node)), this.search));
     // It opens at the violation, and else at the end.
-    this.reveal(box.querySelector(".client") ?? this.rows.at(-1));
+    this.reveal([...box.querySelectorAll(".client")].at(-1) ?? this.rows.at(-1));
+    box.closest("details").addEventListener("toggle", () => this.reveal(this.current));
     for (const link of document.querySelectorAll(".highlights a")) {
       link.addEventListener("click", (event) => {
         event.preventDefault();
+        unfold(box);
         this.reveal(document.querySelector(link.getAttribute("href")));
         box.scrollIntoView({ block: "center" });
       });

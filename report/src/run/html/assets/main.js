@@ -2,6 +2,8 @@
 
 import { decode, decompress } from "./decode.js";
 import { element } from "./dom.js";
+import { manageFolds } from "./folds.js";
+import { readLink } from "./link.js";
 import { LogView } from "./logs.js";
 import { stepThrough } from "./steps.js";
 import { Timeline } from "./timeline.js";
@@ -19,7 +21,8 @@ function offerCopy(code) {
 function light(timeline) {
   const lanes = [...document.querySelectorAll(".picture .lane-node")];
   const show = (node) => {
-    timeline.light(node);
+    timeline.state.lit = node;
+    timeline.screen.draw();
     for (const lane of lanes) lane.classList.toggle("lit", lane.textContent === node);
   };
   for (const name of document.querySelectorAll("[data-node]")) {
@@ -39,22 +42,13 @@ function light(timeline) {
   }
 }
 
-// On narrow screens a picture begins with the operation that cannot be placed, and not with its margin.
-function showCulprit() {
-  const culprit = document.querySelector(".picture .op.culprit rect");
-  const scroll = culprit?.closest(".scroll");
-  if (!scroll || scroll.scrollWidth <= scroll.clientWidth) return;
-  const [box, around] = [culprit.getBoundingClientRect(), scroll.getBoundingClientRect()];
-  scroll.scrollLeft = box.left - around.left - (around.width - box.width) / 2;
-}
-
 // The filter is a key away wherever one reads.
 function listenEverywhere(timeline) {
   addEventListener("keydown", (event) => {
     const isTyping = event.target.closest?.("input, .surface");
     if (event.key !== "/" || isTyping || event.ctrlKey || event.metaKey || event.altKey) return;
     event.preventDefault();
-    timeline.focusFilter();
+    timeline.page.filter.focus();
   });
 }
 
@@ -65,9 +59,20 @@ function connect(timeline, place) {
       event.preventDefault();
       const id = Number(link.getAttribute("href").replace("#op=", ""));
       timeline.select(timeline.state.ops.rowOf.get(id) ?? -1, true);
-      place.scrollIntoView({ block: "nearest" });
+      place.scrollIntoView();
     });
   }
+  for (const link of document.querySelectorAll("a.filter")) {
+    link.addEventListener("click", (event) => {
+      event.preventDefault();
+      timeline.state.view.showAll();
+      timeline.select(-1);
+      timeline.follow(readLink(link.getAttribute("href")));
+      place.scrollIntoView();
+    });
+  }
+  // A link from another page leads to what it selects.
+  if (/^#(op|filter)=/.test(location.hash)) place.scrollIntoView({ behavior: "instant" });
 }
 
 async function start(logs) {
@@ -88,7 +93,7 @@ async function start(logs) {
       listenEverywhere(timeline);
       logs?.connect(timeline);
       // The charts of the timeline say the same, and more.
-      if (report.timed) document.getElementById("plot")?.classList.add("on-paper");
+      if (report.timed) document.querySelector("#plot figure")?.classList.add("on-paper");
     }
   } catch (error) {
     note.textContent = `The timeline cannot be shown in this browser: ${error.message}`;
@@ -96,12 +101,7 @@ async function start(logs) {
   }
 }
 
-showCulprit();
-// A message diagram opens at its counterexample.
-for (const box of document.querySelectorAll("[open] > .diagram")) {
-  const row = box.querySelector(".culprit") ?? box.querySelector(".client");
-  if (row) box.scrollTop = row.getBoundingClientRect().top - box.getBoundingClientRect().top - box.clientHeight / 2;
-}
+manageFolds();
 stepThrough();
 const command = document.getElementById("command");
 // A history that somebody else recorded has none.

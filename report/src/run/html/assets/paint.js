@@ -25,7 +25,7 @@ export function paint(c, state) {
   let densest = 0;
   let total = 0;
   for (let lane = 0; lane < lanes.lists.length; lane++) {
-    c.globalAlpha = state.emphasis ? 0.4 : 1;
+    c.globalAlpha = state.emphasis ? 0.5 : 1;
     const seen = paintLane(c, state, lane, lanes.lists[lane], false);
     densest = Math.max(densest, seen.densest);
     total += seen.total;
@@ -34,6 +34,7 @@ export function paint(c, state) {
   }
   paintMarks(c, state);
   paintOrder(c, state);
+  violationLine(c, state);
   endLabels(c);
   c.restore();
   frame(c, state, palette);
@@ -64,10 +65,19 @@ function bands(c, { view, palette, layout, faults, fault: chosen }) {
     c.fillStyle = fault === chosen ? palette.culprit : palette.band;
     c.fillRect(from, y, width, 2);
     const fits = (words) => words.length * CHARACTER < room - 10;
-    const words = [fault.words, fault.done, fault.kind, String(fault.id)].find(fits);
+    const words = [fault.words, fault.name].find(fits);
     if (words) names.push([words, Math.max(from, view.left) + 4, y + ROW / 2 + 1]);
   }
   for (const [words, x, y] of names) writeText(c, words, x, y, palette.ink, palette.paper);
+}
+
+// The time of a violation that has no counterexample.
+function violationLine(c, { view, palette, layout, moment }) {
+  if (moment === null) return;
+  const x = view.x(moment);
+  c.fillStyle = palette.culprit;
+  c.fillRect(x - 1, layout.faultHeight, 2, layout.bottom - layout.faultHeight);
+  writeText(c, "violation", x - 10 * CHARACTER, layout.top + 6, palette.culprit, palette.paper);
 }
 
 function leaders(c, { view, palette, layout, leaders }) {

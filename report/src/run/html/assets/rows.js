@@ -16,7 +16,8 @@ const COLUMNS = [
   ["operations", "Operations"],
   ["why", "Summary"],
 ];
-const STATES = ["running", "violation", "unknown", "aborted", "valid"];
+export const STATES = ["running", "violation", "unknown", "aborted", "valid"];
+export const CAMPAIGN_STATES = ["interrupted", "infrastructure", "bug"];
 
 export function since(seconds) {
   if (seconds < 100) return `${Math.max(0, Math.round(seconds))} s ago`;
@@ -25,10 +26,24 @@ export function since(seconds) {
   return `${Math.round(seconds / 86400)} days ago`;
 }
 
-// Whether every word stands somewhere in the line of a run.
+// The kinds of fault as the reports name them.
+const faultNames = (run) => (run.faults ?? "").replace(/\bcut\b/, "partition");
+
+// Whether every word describes a run or a campaign, as `Entry::matches` decides it.
 export function matches(run, words) {
-  run.line ??= [run.run, run.state, run.store, run.workload, run.faults, run.seed, run.cause, run.why].join(" ").toLowerCase();
-  return words.every((word) => run.line.includes(word));
+  const fields = [run.run, run.state, run.store, run.workload, run.faults, faultNames(run), run.seed, run.cause, run.why];
+  run.line ??= fields.join(" ").toLowerCase();
+  return words.every((word) => {
+    const state = word.replace(/s$/, "");
+    if ([...STATES, ...CAMPAIGN_STATES].includes(state)) return run.state === state;
+    if (word.startsWith("seed:")) return word === `seed:${run.seed}`;
+    return /^\d{1,5}$/.test(word) ? run.line.split(/[^\p{L}\d]/u).includes(word) : run.line.includes(word);
+  });
+}
+
+// The filter in the address, which anybody may have typed.
+function filterInAddress() {
+  return new URLSearchParams(`filter=${location.hash.slice(1)}`).get("filter");
 }
 
 export function sorted(runs, column, down) {
@@ -38,11 +53,12 @@ export function sorted(runs, column, down) {
 }
 
 export class Rows {
-  constructor(place, runs) {
-    this.runs = runs;
+  // `showCampaigns` is called with those that match the filter.
+  constructor(toolbar, place, runs, campaigns, showCampaigns) {
+    [this.runs, this.campaigns, this.showCampaigns] = [runs, campaigns, showCampaigns];
     [this.column, this.down] = ["at", true];
     this.filter = element("input", { type: "search", placeholder: "Filter, for example: violation raft partition", "aria-label": "Filter runs" });
-    this.filter.value = decodeURIComponent(location.hash.slice(1));
+    this.filter.value = filterInAddress();
     this.said = element("p", { class: "said", role: "status" });
     this.body = element("tbody", {});
     this.heads = COLUMNS.map(([name, title]) =>
@@ -53,7 +69,8 @@ export class Rows {
     const tick = element("th", { "aria-label": "Compare" });
     const table = element("table", {}, element("thead", {}, element("tr", {}, tick, ...this.heads)), this.body);
     this.scroller = element("div", { class: "rows" }, table);
-    place.replaceChildren(element("h2", {}, "Runs"), element("div", { class: "toolbar" }, this.filter, this.said), this.pair, this.scroller);
+    toolbar.append(this.filter, this.said);
+    place.replaceChildren(element("h2", {}, "Single runs"), this.pair, this.scroller);
     this.filter.addEventListener("input", () => this.choose());
     this.scroller.addEventListener("scroll", () => this.draw(), { passive: true });
     this.scroller.addEventListener("keydown", (event) => this.step(event));
@@ -92,11 +109,14 @@ export class Rows {
   }
 
   choose() {
-    const words = this.filter.value.toLowerCase().split(/\s+/).filter(Boolean);
+    const words = this.filter.value.toLowerCase().replaceAll("seed ", "seed:").split(/\s+/).filter(Boolean);
     history.replaceState(null, "", words.length ? `#${encodeURIComponent(this.filter.value)}` : location.pathname);
     this.shown = sorted(this.runs.filter((run) => matches(run, words)), this.column, this.down);
-    const all = count(this.runs.length);
-    this.said.textContent = words.length ? `${count(this.shown.length)} of ${all} runs` : `${all} runs`;
+    const [all, campaigns] = [[...this.runs, ...this.campaigns], this.campaigns.filter((it) => matches(it, words))];
+    this.showCampaigns(campaigns);
+    const unknown = words.find((word) => !all.some((it) => matches(it, [word])));
+    const listed = `${count(this.shown.length + campaigns.length)} of ${count(all.length)} listed`;
+    this.said.textContent = unknown ? `Nothing here has “${unknown}”.` : listed;
     COLUMNS.forEach(([name], place) => {
       const order = name === this.column ? (this.down ? "descending" : "ascending") : "none";
       this.heads[place].setAttribute("aria-sort", order);
@@ -147,7 +167,7 @@ function cells(run) {
     element("td", { class: "state" }, isOver ? report : run.state),
     element("td", {}, run.store),
     element("td", {}, run.workload),
-    element("td", {}, run.faults),
+    element("td", {}, faultNames(run)),
     element("td", { class: "number" }, String(run.seed)),
     element("td", { class: "number" }, count(run.operations)),
     element("td", { class: "what", title: run.why }, run.cause || run.why),

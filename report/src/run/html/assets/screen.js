@@ -5,7 +5,7 @@ import { Overview } from "./overview.js";
 import { paint, paintPointer } from "./paint.js";
 import { onSchemeChange, readPalette } from "./palette.js";
 
-const GUTTER = 84;
+const GUTTER = 98;
 
 export class Screen {
   constructor(page, state, moved) {

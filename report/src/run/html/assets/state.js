@@ -9,11 +9,12 @@ import { View } from "./view.js";
 
 export function beginning(ops, report) {
   const lanes = assignLanes(ops, report);
-  const { faults, leaders, timed, file, clients, finalReaders } = report;
+  const { faults, leaders, file, clients, finalReaders, moment } = report;
+  const timed = report.origin ? BigInt(report.origin) : report.timed;
   const nodes = readNodes(report);
   const { charts, functions } = planCharts(ops, report);
   const rows = Object.entries(report.shown).map(([id, part]) => [ops.rowOf.get(Number(id)), part]);
-  let last = 1;
+  let last = Math.max(1, moment ?? 0);
   for (let i = 0; i < ops.count; i++) last = Math.max(last, lanes.end[i]);
   return {
     ops,
@@ -21,6 +22,7 @@ export function beginning(ops, report) {
     faults,
     leaders,
     timed,
+    moment,
     file,
     clients,
     view: new View(ops.count > 0 ? ops.from[ops.order[0]] : 0, last),
@@ -31,6 +33,7 @@ export function beginning(ops, report) {
     shown: new Map(rows.filter(([i]) => i !== undefined)),
     culprit: ops.rowOf.get(report.culprit) ?? -1,
     orders: ordersByRow(report.orders ?? [], ops),
+    showsOrder: false,
     emphasis: null,
     hovered: -1,
     selected: -1,

@@ -1,6 +1,7 @@
 // Goes through the longest legal order step by step, and shows in the picture what has been placed by then.
 
 import { element } from "./dom.js";
+import { unfold } from "./folds.js";
 
 export function stepThrough() {
   const rows = [...document.querySelectorAll("#steps tbody tr")];
@@ -9,6 +10,7 @@ export function stepThrough() {
   const said = element("span", { role: "status" });
   let at = -1;
   const go = (by) => {
+    unfold(rows[0]);
     at = Math.max(0, Math.min(rows.length - 1, at + by));
     const placed = rows.slice(0, at + 1).map((row) => row.dataset.op);
     const refused = [...rows[at].querySelectorAll(".refused")].map((other) => other.dataset.op);

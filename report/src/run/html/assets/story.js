@@ -3,9 +3,9 @@
 import { UNKNOWN } from "./decode.js";
 
 // The operations of the violation, or more, from an earlier time on; nothing if there is none.
-export function ofViolation({ shown, ops, lanes }, since = Infinity) {
+export function ofViolation({ shown, ops, lanes, moment }, since = Infinity) {
   const rows = [...shown.keys()];
-  if (rows.length === 0) return null;
+  if (rows.length === 0) return moment === null ? null : [moment - 2e6, moment + 5e5];
   const from = Math.min(since, ...rows.map((i) => ops.from[i]));
   const to = Math.max(...rows.map((i) => (ops.to[i] === UNKNOWN ? ops.from[i] : lanes.end[i])));
   return [from - (to - from) * 0.08 - 1, to + (to - from) * 0.12 + 1];

@@ -8,6 +8,8 @@ import { keepReloading, restorePlace } from "./reload.js";
 // The largest cell and the narrowest grid, in pixels.
 const CELL_SIZE = 22;
 const GRID_WIDTH_MIN = 120;
+// Most runs end within this time, and each changes the page.
+const SILENT_MINUTES = 10;
 
 // Returns the cell in an address such as `#run=2.17`, or null.
 function placeInAddress(grid) {
@@ -81,13 +83,20 @@ function showGrid(grid, section) {
   });
 }
 
+// Says when the page was written. A command that was killed cannot say so itself.
+function describeAge(written) {
+  const minutes = Math.floor((Date.now() - written) / 60_000);
+  const sentence = `It was last written at ${written.toLocaleTimeString()}`;
+  return minutes < SILENT_MINUTES ? `${sentence}.` : `${sentence}, ${minutes} minutes ago, so the command has probably stopped.`;
+}
+
 function startSummary() {
-  const grid = JSON.parse(document.getElementById("summary").textContent);
-  if (grid.rows.length > 0) showGrid(grid, document.getElementById("grid"));
+  const grid = JSON.parse(document.getElementById("summary")?.textContent ?? "null");
+  if (grid?.rows.length > 0) showGrid(grid, document.getElementById("grid"));
   restorePlace();
   const written = document.querySelector(".written");
   if (!written) return;
-  written.textContent = `It was last written at ${new Date(document.lastModified).toLocaleTimeString()}.`;
+  written.textContent = describeAge(new Date(document.lastModified));
   keepReloading();
 }
 

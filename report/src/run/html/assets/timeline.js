@@ -60,7 +60,7 @@ export class Timeline {
     const parsed = parseFilter(text, { ...state, outcomes: OUTCOMES });
     page.filter.setAttribute("aria-invalid", String(Boolean(parsed.error)));
     page.problem.textContent = parsed.error ?? "";
-    if (parsed.error) return;
+    if (parsed.error) parsed.test = () => false;
     const matching = (list) => (parsed.test ? list.filter(parsed.test) : list);
     this.steps = matching(state.ops.order);
     state.emphasis = parsed.test && { lists: state.lanes.lists.map(matching), count: this.steps.length };
@@ -100,7 +100,7 @@ export class Timeline {
     state.fault = fault;
     this.onChosen?.(fault.from);
     inspectFault(page.inspector, state, fault, this);
-    page.spoken.textContent = `${fault.words}, from ${instant(fault.from, true, 1e6)}`;
+    page.spoken.textContent = `${fault.words}, from ${instant(fault.from, state.timed, 1e6)}`;
     this.moved();
   }
 
@@ -116,9 +116,9 @@ export class Timeline {
     this.moved();
   }
 
-  // Points out a node, or none.
-  light(node) {
-    this.state.lit = node;
+  // Draws the valid order of the selected operation's key, or hides it.
+  showOrder(isShown) {
+    this.state.showsOrder = this.page.order.checked = isShown;
     this.screen.draw();
   }
 
@@ -138,6 +138,7 @@ export class Timeline {
     const { orders, view } = this.state;
     const [from, to] = orders.get(i)?.surroundings(i) ?? [];
     if (from < to && view.span > (to - from) * 4) view.show(from, to);
+    this.showOrder(true);
     this.select(i, true);
     this.page.surface.focus({ preventScroll: true });
   }
@@ -164,10 +165,6 @@ export class Timeline {
 
   zoomToSelected() {
     if (this.state.selected >= 0) this.zoomTo(this.state.selected);
-  }
-
-  focusFilter() {
-    this.page.filter.focus();
   }
 
   move(change) {

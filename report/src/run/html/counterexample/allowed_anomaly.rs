@@ -1,15 +1,18 @@
 //! Renders a counterexample to a guarantee that the store does not claim. It is shown separately
 //! from the verdict, in neutral colours.
 
+use maud::{Html, html};
 use rashomon_checker::VerdictKind;
 use rashomon_checker::internal::transactions::violation::Violation;
 use rashomon_checker::internal::verdict::counterexample::Counterexample;
 use rashomon_checker::internal::verdict::guarantees::LINEARIZABLE;
 
-use super::{cycle, displayed_operations, step_table};
-use crate::document::escape::escape_html;
-use crate::document::wording::unclaimed;
-use crate::run::html::{Page, render_counterexample_figure, tables};
+use super::{cycle, displayed_operations, figure, step_table};
+use crate::document::html::folded_section;
+use crate::document::prose::explained;
+use crate::document::wording::{final_readers, unclaimed};
+use crate::run::html::timeline::axis_unit::AxisUnit;
+use crate::run::html::{Page, tables};
 
 /// A counterexample to a guarantee that the store does not claim.
 pub(crate) enum AllowedAnomaly<'a> {
@@ -42,40 +45,31 @@ impl<'a> AllowedAnomaly<'a> {
     }
 
     /// Renders the note below the verdict that links to the section about the allowed anomaly.
-    pub(crate) fn render_note(&self) -> String {
-        let note = escape_html(self.note_text());
-        format!("<p class=\"note\">Note: {note}. <a href=\"#allowed\">See an example.</a></p>")
+    pub(crate) fn render_note(&self) -> Html {
+        html! { p.note { "Note: " (self.note_text()) ". " a href="#allowed" { "See an example." } } }
     }
 
     /// Renders the section that shows the anomaly.
-    pub(crate) fn render_section(&self, page: &Page<'_>) -> String {
+    pub(crate) fn render_section(&self, page: &Page<'_>, unit: AxisUnit) -> Html {
         let example = match self {
             Self::NotLinearizable(counterexample) => {
                 let shown = displayed_operations::from_counterexample(counterexample);
-                format!(
-                    "<p>{}</p>{}<details><summary>The operations in a table</summary>\
-                     <div class=\"scroll\">{}</div></details>{}",
-                    escape_html(crate::document::wording::final_readers::named(
-                        counterexample,
-                        counterexample.explanation.sentence()
-                    )),
-                    render_counterexample_figure(page, Some(counterexample), &shown),
-                    tables::render_operation_table(&shown),
-                    step_table::render_step_table(counterexample),
-                )
+                let sentence = counterexample.explanation.sentence();
+                html! {
+                    p { (explained(&final_readers::named(counterexample, sentence))) }
+                    (figure::render(Some(counterexample), &shown, page.coverage, unit))
+                    (tables::render_operation_table(&shown, unit))
+                    div #steps { (step_table::render_step_table(counterexample)) }
+                }
             }
             Self::Isolation { anomaly, .. } => {
-                format!(
-                    "<p>{}</p>{}",
-                    escape_html(anomaly.anomaly),
-                    cycle::render_cycle_figure(anomaly)
-                )
+                html! { p { (anomaly.anomaly.to_string()) } (cycle::render_cycle_figure(anomaly)) }
             }
         };
-        format!(
-            "<section id=\"allowed\"><h2>Allowed anomaly</h2>\
-             <p>This example shows that {}. It does not affect the verdict.</p>{example}</section>",
-            escape_html(self.note_text())
-        )
+        let contents = html! {
+            p { "This example shows that " (self.note_text()) ". It does not affect the verdict." }
+            (example)
+        };
+        folded_section("allowed", "Allowed anomaly", &contents)
     }
 }

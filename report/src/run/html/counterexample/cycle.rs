@@ -1,14 +1,11 @@
 //! Draws a cycle of transactions as a graph, with a box per transaction and an arrow per dependency
 //! (Adya's wr, ww and rw).
 
-use std::fmt::Write;
-
+use maud::{Html, html};
 use rashomon_checker::internal::common::text::truncate_with_ellipsis;
-use rashomon_checker::internal::transactions::violation::{
-    Dependency, Participant, Step, Violation,
-};
+use rashomon_checker::internal::transactions::violation::{Dependency, Participant, Violation};
 
-use crate::document::escape::{escape_html, prose_html};
+use crate::document::prose::prose;
 
 /// Layout in pixels: character width, line height, padding inside a box, and the gap between boxes.
 const CHAR_WIDTH: usize = 7;
@@ -44,20 +41,18 @@ impl TransactionBox {
         self.lines.len() * LINE_HEIGHT + PADDING
     }
 
-    fn draw(&self, svg: &mut String) {
-        let (x, width, height) = (self.x, self.width, self.height());
-        let _ =
-            write!(svg, "<rect x=\"{x}\" y=\"1\" width=\"{width}\" height=\"{height}\" rx=\"6\"/>");
-        for (number, line) in self.lines.iter().enumerate() {
-            let class = if number == 0 { " class=\"title\"" } else { "" };
-            let (x, y) = (x + PADDING, (number + 1) * LINE_HEIGHT);
-            let _ = write!(svg, "<text{class} x=\"{x}\" y=\"{y}\">{}</text>", escape_html(line));
+    fn draw(&self) -> Html {
+        html! {
+            rect x=(self.x) y="1" width=(self.width) height=(self.height()) rx="6" {}
+            @for (number, line) in self.lines.iter().enumerate() {
+                text class=[(number == 0).then_some("title")] x=(self.x + PADDING) y=((number + 1) * LINE_HEIGHT) { (line) }
+            }
         }
     }
 }
 
 /// Renders the graph, with a caption that explains each dependency.
-pub(crate) fn render_cycle_figure(violation: &Violation) -> String {
+pub(crate) fn render_cycle_figure(violation: &Violation) -> Html {
     let order = transactions_in_cycle_order(violation);
     let mut nodes: Vec<TransactionBox> = order
         .iter()
@@ -71,25 +66,33 @@ pub(crate) fn render_cycle_figure(violation: &Violation) -> String {
     let (width, height) =
         (x - BOX_GAP + 1, nodes.iter().map(TransactionBox::height).max().unwrap_or(0));
     let below = if violation.steps.is_empty() { 2 } else { 48 };
-    let mut svg = format!(
-        "<svg class=\"graph\" role=\"img\" aria-label=\"{}\" width=\"{width}\" height=\"{}\">",
-        escape_html(&violation.anomaly),
-        height + below
-    );
-    for node in &nodes {
-        node.draw(&mut svg);
-    }
-    for step in &violation.steps {
-        let at = |number: usize| order.iter().position(|it| *it == number).map(|at| &nodes[at]);
-        if let (Some(from), Some(to)) = (at(step.from), at(step.to)) {
-            draw_arrow(&mut svg, from, to, (step.dependency, height));
+    let box_of = |number: usize| order.iter().position(|it| *it == number).map(|at| &nodes[at]);
+    html! {
+        figure.wide {
+            div.scroll.cycle-graph {
+                svg.graph role="img" aria-label=(violation.anomaly.to_string()) width=(width) height=(height + below) {
+                    @for node in &nodes { (node.draw()) }
+                    @for step in &violation.steps {
+                        @if let Some((from, to)) = box_of(step.from).zip(box_of(step.to)) {
+                            (draw_arrow(from, to, step.dependency, height))
+                        }
+                    }
+                }
+            }
+            // A narrow screen shows the boxes one below the other.
+            ol.cycle-list {
+                @for (number, node) in order.iter().zip(&nodes) {
+                    li {
+                        pre { (node.lines.join("\n")) }
+                        @for step in violation.steps.iter().filter(|step| step.from == *number) {
+                            p { "↓ " (dependency_label(step.dependency)) " T" (step.to + 1) }
+                        }
+                    }
+                }
+            }
+            figcaption { (render_caption(violation)) }
         }
     }
-    svg += "</svg>";
-    format!(
-        "<figure class=\"wide\"><div class=\"scroll\">{svg}</div><figcaption>{}</figcaption></figure>",
-        render_caption(violation)
-    )
 }
 
 /// Returns the indices of the transactions in cycle order, followed by those outside the cycle.
@@ -105,34 +108,27 @@ fn transactions_in_cycle_order(violation: &Violation) -> Vec<usize> {
 
 /// Draws an arrow: straight to a later box, or below all boxes back to an earlier one.
 fn draw_arrow(
-    svg: &mut String,
     from: &TransactionBox,
     to: &TransactionBox,
-    (dependency, height): (Dependency, usize),
-) {
+    dependency: Dependency,
+    height: usize,
+) -> Html {
     let name = dependency_label(dependency);
     if from.x < to.x {
         let (start, end, y) = (from.x + from.width, to.x, LINE_HEIGHT + PADDING);
-        let (tip, middle) = (end - 7, (start + end) / 2);
-        let _ = write!(
-            svg,
-            "<path d=\"M{start} {y}H{tip}\"/><path class=\"tip\" d=\"M{end} {y}l-8 -4v8z\"/>\
-             <text class=\"label\" x=\"{middle}\" y=\"{}\">{name}</text>",
-            y - 6
-        );
-        return;
+        return html! {
+            path d=(format!("M{start} {y}H{}", end - 7)) {}
+            path.tip d=(format!("M{end} {y}l-8 -4v8z")) {}
+            text.label x=(start.midpoint(end)) y=(y - 6) { (name) }
+        };
     }
     let (start, end) = (from.x + from.width / 2, to.x + to.width / 2);
     let (leave, arrive, low) = (from.height() + 1, to.height() + 1, height + 24);
-    let _ = write!(
-        svg,
-        "<path d=\"M{start} {leave}V{low}H{end}V{}\"/>\
-         <path class=\"tip\" d=\"M{end} {arrive}l-4 8h8z\"/>\
-         <text class=\"label\" x=\"{}\" y=\"{}\">{name}</text>",
-        arrive + 7,
-        (start + end) / 2,
-        low + 15
-    );
+    html! {
+        path d=(format!("M{start} {leave}V{low}H{end}V{}", arrive + 7)) {}
+        path.tip d=(format!("M{end} {arrive}l-4 8h8z")) {}
+        text.label x=(start.midpoint(end)) y=(low + 15) { (name) }
+    }
 }
 
 /// Returns the label of a dependency's arrow.
@@ -145,20 +141,19 @@ fn dependency_label(dependency: Dependency) -> &'static str {
     }
 }
 
-fn render_caption(violation: &Violation) -> String {
+fn render_caption(violation: &Violation) -> Html {
     if let Some(sentence) = &violation.sentence {
-        return prose_html(sentence) + ".";
+        return html! { (prose(sentence)) "." };
     }
-    let mut html = String::from("<ul>");
-    let reason = |step: &Step| format!("<li>{}</li>", escape_html(&step.because));
-    html.extend(violation.steps.iter().map(reason));
-    for order in &violation.orders {
-        let _ = write!(html, "<li>{}</li>", escape_html(&order.claim));
+    html! {
+        ul {
+            @for step in &violation.steps { li { (step.because) } }
+            @for order in &violation.orders { li { (order.claim) } }
+        }
+        "Each box is a transaction. An arrow from A to B means that A must come before B, so transactions "
+        "that form a cycle have no valid order. wr: B read a value that A wrote · "
+        "ww: B overwrote a value that A wrote · rw: B overwrote a value that A read."
     }
-    html += "</ul>An arrow from A to B means that A must come before B, so transactions that form a cycle have no valid order. \
-             wr: B read a value that A wrote · ww: B overwrote a value that A wrote · \
-             rw: B overwrote a value that A read.";
-    html
 }
 
 #[cfg(test)]
@@ -173,7 +168,7 @@ mod tests {
         let history = read_bytes(history.as_bytes(), "test.jsonl").expect("a valid history");
         let report = check(&history, &Options::default());
         let level = level.parse().expect("a known isolation level");
-        render_cycle_figure(report.violation(level).expect("the level is violated"))
+        render_cycle_figure(report.violation(level).expect("the level is violated")).into_string()
     }
 
     fn transaction_events(process: u32, steps: &str) -> [String; 2] {

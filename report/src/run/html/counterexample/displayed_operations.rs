@@ -4,7 +4,6 @@ use rashomon_checker::internal::explain::Explanation;
 use rashomon_checker::internal::history::operation::OpId;
 use rashomon_checker::internal::model::cause::Role;
 use rashomon_checker::internal::verdict::counterexample::{Counterexample, OperationLine};
-use rashomon_checker::internal::verdict::guarantees::Row;
 
 /// An operation to display, with its role in the counterexample.
 #[derive(Clone, Copy, Debug)]
@@ -14,8 +13,10 @@ pub(crate) struct DisplayedOperation<'a> {
     /// The operation's role in proving the anomaly, such as the write that was missed, if it has
     /// one.
     pub(crate) role: Option<Role>,
-    /// Whether this is the operation that cannot be linearized.
+    /// Whether this is the operation that cannot be linearized, or else the last to complete.
     pub(crate) culprit: bool,
+    /// The text below the operation's bar, which describes its role. May be empty.
+    pub(crate) caption: &'static str,
 }
 
 /// Maximum number of operations to display. A minimal counterexample rarely has ten, but thousands
@@ -29,10 +30,12 @@ pub(crate) fn from_counterexample(counterexample: &Counterexample) -> Vec<Displa
     let mut shown: Vec<DisplayedOperation<'_>> = counterexample
         .shown()
         .into_iter()
-        .map(|line| DisplayedOperation {
-            line,
-            role: role_in_proof(explanation, line.id),
-            culprit: counterexample.is_stuck(line),
+        .map(|line| {
+            let (role, culprit) =
+                (role_in_proof(explanation, line.id), counterexample.is_stuck(line));
+            let caption =
+                if culprit { "cannot be linearized" } else { role.map_or("", describe_role) };
+            DisplayedOperation { line, role, culprit, caption }
         })
         .collect();
     let mut excess = shown.len().saturating_sub(MAX_OPERATIONS);
@@ -50,30 +53,38 @@ fn role_in_proof(explanation: &Explanation, id: OpId) -> Option<Role> {
     evidence.map(|evidence| evidence.role)
 }
 
-/// Returns the operations of a counterexample to a guarantee other than linearizability. None of
-/// them is highlighted.
-pub(crate) fn from_guarantee_row(row: &Row) -> Vec<DisplayedOperation<'_>> {
-    let lines = row.operations.iter().take(MAX_OPERATIONS);
-    lines.map(|line| DisplayedOperation { line, role: None, culprit: false }).collect()
+/// Returns the operations of a counterexample to a guarantee other than linearizability. The last to
+/// complete is highlighted, because the others are no counterexample without it.
+pub(crate) fn from_lines(lines: &[OperationLine]) -> Vec<DisplayedOperation<'_>> {
+    let last = lines.iter().filter_map(|line| line.ret).max();
+    let display = |line| match DisplayedOperation::plain(line) {
+        plain if last.is_some() && line.ret == last => {
+            DisplayedOperation { culprit: true, caption: "completes the counterexample", ..plain }
+        }
+        plain => plain,
+    };
+    lines.iter().take(MAX_OPERATIONS).map(display).collect()
 }
 
-impl DisplayedOperation<'_> {
-    /// Returns the caption below the operation's bar, which describes its role.
-    pub(crate) fn caption(&self) -> &'static str {
-        match self.role {
-            _ if self.culprit => "cannot be linearized",
-            Some(Role::Made) => "wrote the observed value",
-            Some(Role::Saw) => "observed the same value",
-            Some(Role::Cleared) => "overwrote the value",
-            Some(Role::Newer) => "has a newer value",
-            Some(Role::Took) => "replaced the same value",
-            Some(Role::Missed) => "update that was missed",
-            Some(Role::Failed) => "failed",
-            Some(Role::Later) => "invoked too late",
-            Some(Role::Same) => "conflicting operation",
-            Some(Role::Other) => "part of the conflict",
-            Some(_) => "needed to prove the anomaly",
-            None => "",
-        }
+impl<'a> DisplayedOperation<'a> {
+    /// Returns an operation without a role.
+    pub(crate) fn plain(line: &'a OperationLine) -> Self {
+        DisplayedOperation { line, role: None, culprit: false, caption: "" }
+    }
+}
+
+fn describe_role(role: Role) -> &'static str {
+    match role {
+        Role::Made => "wrote the observed value",
+        Role::Saw => "observed the same value",
+        Role::Cleared => "overwrote the value",
+        Role::Newer => "has a newer value",
+        Role::Took => "replaced the same value",
+        Role::Missed => "update that was missed",
+        Role::Failed => "failed",
+        Role::Later => "invoked too late",
+        Role::Same => "conflicting operation",
+        Role::Other => "part of the conflict",
+        _ => "needed to prove the anomaly",
     }
 }

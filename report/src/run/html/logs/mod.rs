@@ -5,12 +5,11 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
-use std::fmt::Write;
 use std::ops::RangeInclusive;
 
+use maud::{Html, html};
 use rashomon_checker::VerdictKind;
 use rashomon_checker::internal::common::sort;
-use rashomon_checker::internal::history::operation::Outcome;
 use rashomon_checker::internal::verdict::counterexample::OperationLine;
 use rashomon_harness::internal::directory::run_dir::utc;
 use rashomon_harness::internal::logs::ranking::{Rank, RunTimes, rank_lines};
@@ -20,8 +19,11 @@ use rashomon_harness::internal::workload::commands::properties::Properties;
 use rashomon_harness::run::run_dir::RunDir;
 
 use super::Page;
+use super::tables::outcome_word;
 use super::timeline::operations::Operations;
-use crate::document::escape::{escape_html, percent_encode};
+use crate::document::escape::percent_encode;
+use crate::document::html::{folded_section, joined};
+use crate::document::wording::faults::fault_label;
 
 /// Limits as (log lines on the page, bytes read from each node's log). The first pair applies to a
 /// violation, and the second to other verdicts.
@@ -70,7 +72,8 @@ impl<'a> SelectedLogs<'a> {
         let last_operation = || operations.lines().iter().filter_map(|it| it.to_ns).max();
         let last_fault = || page.coverage.faults.iter().filter_map(|it| it.to_ns).max();
         let end = Properties::read(directory).first_failure();
-        let end = end.or_else(last_operation).or_else(last_fault).unwrap_or(0);
+        let end =
+            end.or(page.violation_time()).or_else(last_operation).or_else(last_fault).unwrap_or(0);
         let focus =
             times().min().zip(times().max()).map_or(end..=end, |(first, last)| first..=last);
         let (max_lines, bytes) =
@@ -110,7 +113,7 @@ impl<'a> SelectedLogs<'a> {
     }
 
     /// Renders the most unusual lines since the violation began, for the top of the page.
-    pub(crate) fn render_highlights(&self) -> String {
+    pub(crate) fn render_highlights(&self) -> Html {
         let is_involved =
             |line: &LogLine| self.evidence.iter().any(|it| it.node.as_ref() == Some(&line.node));
         let mut marked: Vec<(usize, &LogLine)> =
@@ -121,23 +124,25 @@ impl<'a> SelectedLogs<'a> {
         marked.truncate(MAX_HIGHLIGHTS);
         sort::by(&mut marked, |(number, _)| *number);
         if marked.is_empty() || self.page.verdict != VerdictKind::Violation {
-            return String::new();
+            return Html::default();
         }
-        let mut html = String::from(
-            "<div class=\"log highlights\"><p>Log lines that are unusual for this run. They may be unrelated to the violation:</p>",
-        );
-        for (number, line) in marked {
-            let repeats = line.rank.filter(|it| it.count > 1);
-            let repeats = repeats
-                .map_or(String::new(), |it| format!(" ({} times)", figures::count(it.count)));
-            let (at, node, line) =
-                (figures::instant(line.time_ns), escape_html(&line.node), escape_html(&line.text));
-            let _ = write!(
-                html,
-                "<div><a href=\"#log-{number}\">{at}</a><b>{node}</b><span>{line}{repeats}</span></div>"
-            );
+        html! {
+            div.log.highlights {
+                p { "Log lines that are unusual for this run. They may be unrelated to the violation:" }
+                @for (number, line) in marked {
+                    div {
+                        a href={ "#log-" (number) } { (figures::instant(line.time_ns)) }
+                        b { (line.node) }
+                        span {
+                            (line.text)
+                            @if let Some(rank) = line.rank.filter(|rank| rank.count > 1) {
+                                " (" (figures::count(rank.count)) " times)"
+                            }
+                        }
+                    }
+                }
+            }
         }
-        html + "</div>"
     }
 
     /// Returns the time, CSS class and text of each fault, leader change and counterexample
@@ -145,7 +150,7 @@ impl<'a> SelectedLogs<'a> {
     fn interleaved_events(&self) -> Vec<(u64, &'static str, String)> {
         let mut events = Vec::new();
         for fault in self.page.coverage.actual_faults() {
-            let label = format!("{}: {}", fault.kind, fault.sentence);
+            let label = fault_label(fault);
             events.push((fault.from_ns, "fault", label.clone()));
             events.extend(fault.to_ns.map(|to| (to, "fault", format!("end of {label}"))));
         }
@@ -155,14 +160,12 @@ impl<'a> SelectedLogs<'a> {
         }));
         sort::by(&mut events, |(time, ..)| time.abs_diff(*self.focus.end()));
         events.truncate(MAX_INTERLEAVED_EVENTS);
+        events
+            .extend(self.page.violation_time().map(|at| (at, "client", self.page.why.to_owned())));
         for operation in &self.evidence {
             let at = operation.node.as_ref().map_or(String::new(), |node| format!(" at {node}"));
             let key = operation.key.as_ref().map_or(String::new(), |key| format!(" on {key}"));
-            let outcome = match operation.outcome {
-                Outcome::Ok => "ok",
-                Outcome::Fail => "failed",
-                Outcome::Info => "indeterminate",
-            };
+            let outcome = outcome_word(operation.outcome);
             let label: String = operation.label.chars().take(MAX_LINE_CHARS).collect();
             let time = operation.to_ns.or(operation.from_ns);
             events
@@ -171,51 +174,42 @@ impl<'a> SelectedLogs<'a> {
         events
     }
 
-    pub(crate) fn render_section(&self) -> String {
-        let link = |node: &String| {
-            format!("<a href=\"nodes/{}/log\">{}</a>", percent_encode(node), escape_html(node))
+    pub(crate) fn render_section(&self) -> Html {
+        let link =
+            |node: &String| html! { a href={ "nodes/" (percent_encode(node)) "/log" } { (node) } };
+        let contents = html! {
+            p {
+                "Log files: " (joined(self.nodes.iter().map(link), &", ")) "."
+                @if let Some(start) = logs::start_of(self.directory) { " The run began at " (utc(start)) "." }
+                @if !self.lines.is_empty() {
+                    " Showing " @if self.omitted > 0 { "an excerpt of " } (many(self.lines.len(), "line")) "."
+                }
+            }
+            @if !self.lines.is_empty() { div.log.merged tabindex="0" { (self.render_rows()) } }
         };
-        let links: Vec<String> = self.nodes.iter().map(link).collect();
-        let mut html =
-            format!("<section id=\"logs\"><h2>Node logs</h2><p>Full logs: {}.", links.join(", "));
-        if let Some(start) = logs::start_of(self.directory) {
-            let _ = write!(html, " The run began at {}.", utc(start));
-        }
-        if self.lines.is_empty() {
-            return html + "</p></section>";
-        }
-        let part = if self.omitted == 0 { "" } else { "an excerpt of " };
-        let _ = write!(
-            html,
-            " Showing {part}{}.</p><div class=\"log merged\" tabindex=\"0\">",
-            many(self.lines.len(), "line")
-        );
-        let row = |time: u64, attributes: String, source: &str, line: &str| {
+        folded_section("logs", "Node logs", &contents)
+    }
+
+    /// Renders the log lines and the events between them, in time order.
+    fn render_rows(&self) -> Html {
+        let row = |time: u64, id: Option<String>, class: &str, source: &str, text: &str| {
             let at = if time == 0 { "before".to_owned() } else { figures::instant(time) };
-            let (tick, source, line) = (time / 1_000, escape_html(source), escape_html(line));
-            (
-                time,
-                format!(
-                    "<div {attributes} data-at=\"{tick}\"><i>{at}</i><b>{source}</b><span>{line}</span></div>"
-                ),
-            )
+            let row = html! {
+                div id=[id] class=(class) data-at=(time / 1_000) { i { (at) } b { (source) } span { (text) } }
+            };
+            (time, row)
         };
         let lines = self.lines.iter().enumerate().map(|(number, line)| {
             let class = if line.rank.is_some() { "line alarming" } else { "line" };
-            row(
-                line.time_ns,
-                format!("id=\"log-{number}\" class=\"{class}\""),
-                &line.node,
-                &line.text,
-            )
+            row(line.time_ns, Some(format!("log-{number}")), class, &line.node, &line.text)
         });
-        let events = self
-            .interleaved_events()
-            .into_iter()
-            .map(|(time, class, line)| row(time, format!("class=\"{class}\""), class, &line));
-        let mut rows: Vec<(u64, String)> = events.chain(lines).collect();
+        let events = self.interleaved_events().into_iter().map(|(time, class, text)| {
+            let source = if class == "client" { "violation" } else { class };
+            row(time, None, class, source, &text)
+        });
+        let mut rows: Vec<(u64, Html)> = events.chain(lines).collect();
         sort::by(&mut rows, |(time, _)| *time);
-        rows.iter().fold(html, |html, (_, row)| html + row) + "</div></section>"
+        html! { @for (_, row) in rows { (row) } }
     }
 }
 

@@ -4,12 +4,9 @@
 //! Rows are in time order and evenly spaced. An arrow starts in the row where its message was sent,
 //! and ends between the rows where it arrived.
 
-use std::fmt::Write;
-
+use maud::{Html, html};
 use rashomon_checker::internal::common::sort;
 use rashomon_checker::internal::common::text::truncate_with_ellipsis;
-
-use crate::document::escape::escape_html;
 
 /// Widths in pixels: of the time column, of all participants' columns together (if their names
 /// fit), of one participant's column at most, and of the description column.
@@ -67,110 +64,105 @@ pub(crate) enum Delivery {
 }
 
 /// Renders the diagram in a scrolling box, with the participants' names in a fixed header.
-pub(crate) fn draw_message_diagram(lanes: &[Participant], mut rows: Vec<DiagramRow>) -> String {
+pub(crate) fn draw_message_diagram(lanes: &[Participant], mut rows: Vec<DiagramRow>) -> Html {
     sort::by(&mut rows, |row| row.at);
     let even_width = (PARTICIPANTS_WIDTH / lanes.len().max(1)).min(MAX_PARTICIPANT_WIDTH);
-    let (mut text_x, mut centres, mut names) = (TIME_WIDTH, Vec::new(), String::new());
-    let height = (rows.len() + 1) * ROW_HEIGHT;
-    let mut body = String::new();
+    let name = |lane: &Participant| truncate_with_ellipsis(&lane.name, MAX_NAME_CHARS);
+    let (mut text_x, mut centres) = (TIME_WIDTH, Vec::new());
     for lane in lanes {
-        let name = truncate_with_ellipsis(&lane.name, MAX_NAME_CHARS);
-        let width = even_width.max(name.chars().count() * CHAR_WIDTH + 4);
-        let (x, class) = (text_x + width / 2, if lane.is_client { " outer" } else { "" });
-        let _ = write!(
-            names,
-            "<text class=\"name{class}\" x=\"{x}\" y=\"16\">{}</text>",
-            escape_html(name)
-        );
-        let _ = write!(body, "<path class=\"lane{class}\" d=\"M{x} 0V{height}\"/>");
-        centres.push(x);
+        let width = even_width.max(name(lane).chars().count() * CHAR_WIDTH + 4);
+        centres.push(text_x + width / 2);
         text_x += width;
     }
     text_x += 2 * CHAR_WIDTH;
-    for (index, row) in rows.iter().enumerate() {
-        let y = index * ROW_HEIGHT + ROW_HEIGHT - 5;
-        let _ = write!(body, "<g class=\"{}\" transform=\"translate(0 {y})\">", row.class);
-        if !row.details.is_empty() {
-            let _ = write!(body, "<title>{}</title>", escape_html(&row.details));
-        }
-        let _ = write!(body, "<text y=\"4\">{}</text>", escape_html(&row.time));
-        let mut x = text_x;
-        match &row.mark {
-            RowSymbol::Arrow { from, to, label, end } => {
-                let rows_later = match end {
-                    Delivery::Arrived(at) => rows[index + 1..].partition_point(|row| row.at < *at),
-                    Delivery::Lost | Delivery::Unknown => 0,
-                };
-                body +=
-                    &draw_arrow([centres[*from], centres[*to]], rows_later, label, *end, text_x);
+    let (width, height) = (text_x + DESCRIPTION_WIDTH, (rows.len() + 1) * ROW_HEIGHT);
+    html! {
+        div.diagram tabindex="0" {
+            svg.messages.names width=(width) height=(HEADER_HEIGHT) {
+                @for (lane, x) in lanes.iter().zip(&centres) {
+                    text.name.outer[lane.is_client] x=(x) y="16" { (name(lane)) }
+                }
             }
-            RowSymbol::Dot(lane) => {
-                let _ = write!(body, "<circle cx=\"{}\" r=\"4.5\"/>", centres[*lane]);
-            }
-            RowSymbol::Rule => {
-                let _ =
-                    write!(body, "<path d=\"M{TIME_WIDTH} 8H{}\"/>", text_x + DESCRIPTION_WIDTH);
-                x = TIME_WIDTH;
+            svg.messages width=(width) height=(height) role="group" aria-label="Message diagram, one row per message" {
+                @for (lane, x) in lanes.iter().zip(&centres) {
+                    path.lane.outer[lane.is_client] d=(format!("M{x} 0V{height}")) {}
+                }
+                @for index in 0..rows.len() { (draw_row(&rows, index, &centres, text_x)) }
             }
         }
-        let max_chars = MAX_DESCRIPTION_CHARS + (text_x - x) / CHAR_WIDTH;
-        let _ = write!(
-            body,
-            "<text x=\"{x}\" y=\"4\">{}</text></g>",
-            escape_html(truncate_with_ellipsis(&row.description, max_chars))
-        );
     }
-    let width = text_x + DESCRIPTION_WIDTH;
-    format!(
-        "<div class=\"diagram\" tabindex=\"0\">\
-         <svg class=\"messages names\" width=\"{width}\" height=\"{HEADER_HEIGHT}\">{names}</svg>\
-         <svg class=\"messages\" width=\"{width}\" height=\"{height}\" role=\"group\" \
-         aria-label=\"Message diagram, one row per message\">{body}</svg></div>"
-    )
 }
 
-/// Returns an SVG arrow between two x coordinates. Its label stays to the left of the x coordinate
-/// `right`.
+/// Draws the row at `index`. `centres` are the x coordinates of the participants, and `text_x` is that
+/// of the descriptions.
+fn draw_row(rows: &[DiagramRow], index: usize, centres: &[usize], text_x: usize) -> Html {
+    let row = &rows[index];
+    let symbol = match &row.mark {
+        RowSymbol::Arrow { from, to, label, end } => {
+            let rows_later = match end {
+                Delivery::Arrived(at) => rows[index + 1..].partition_point(|row| row.at < *at),
+                Delivery::Lost | Delivery::Unknown => 0,
+            };
+            draw_arrow([centres[*from], centres[*to]], rows_later, label, *end, text_x)
+        }
+        RowSymbol::Dot(lane) => html! { circle cx=(centres[*lane]) r="4.5" {} },
+        RowSymbol::Rule => {
+            html! { path d=(format!("M{TIME_WIDTH} 8H{}", text_x + DESCRIPTION_WIDTH)) {} }
+        }
+    };
+    let x = if matches!(row.mark, RowSymbol::Rule) { TIME_WIDTH } else { text_x };
+    let max_chars = MAX_DESCRIPTION_CHARS + (text_x - x) / CHAR_WIDTH;
+    html! {
+        g class=(row.class) transform=(format!("translate(0 {})", (index + 1) * ROW_HEIGHT - 5)) {
+            @if !row.details.is_empty() { title { (row.details) } }
+            text y="4" { (row.time) }
+            (symbol)
+            text x=(x) y="4" { (truncate_with_ellipsis(&row.description, max_chars)) }
+        }
+    }
+}
+
+/// Draws an arrow between two x coordinates. Its label stays to the left of the x coordinate `right`.
 fn draw_arrow(
     [from, to]: [usize; 2],
     rows_later: usize,
     label: &str,
     end: Delivery,
     right: usize,
-) -> String {
+) -> Html {
     let (x, y) = (to as f64 - from as f64, (rows_later * ROW_HEIGHT + ROW_HEIGHT / 3) as f64);
-    let mut svg = match end {
-        Delivery::Arrived(_) if from == to => {
-            format!(
-                "<path d=\"M{from} 0c24 0 24 {y} 0 {y}\"/><path class=\"tip\" d=\"M{to} {y}l7 -3v6z\"/>"
-            )
-        }
+    let arrow = match end {
+        Delivery::Arrived(_) if from == to => html! {
+            path d=(format!("M{from} 0c24 0 24 {y} 0 {y}")) {}
+            path.tip d=(format!("M{to} {y}l7 -3v6z")) {}
+        },
         Delivery::Arrived(_) => {
             let (dx, dy) = (x / x.hypot(y), y / x.hypot(y));
-            format!(
-                "<path d=\"M{from} 0L{to} {y}\"/><path class=\"tip\" d=\"M{to} {y}l{:.0} {:.0} {:.0} {:.0}z\"/>",
+            let tip = format!(
+                "M{to} {y}l{:.0} {:.0} {:.0} {:.0}z",
                 -8.0 * dx - 3.0 * dy,
                 -8.0 * dy + 3.0 * dx,
                 6.0 * dy,
                 -6.0 * dx,
-            )
+            );
+            html! { path d=(format!("M{from} 0L{to} {y}")) {} path.tip d=(tip) {} }
         }
         // An undelivered message stops just short of the receiver's vertical line.
         Delivery::Lost | Delivery::Unknown => {
             let stop = to as f64 - 9.0 * x.signum();
             let cross = if end == Delivery::Lost { "m-4 -4l8 8m0 -8l-8 8" } else { "" };
-            format!(
-                "<path class=\"open\" d=\"M{from} 0L{stop} {y}\"/><path d=\"M{stop} {y}{cross}\"/>"
-            )
+            html! {
+                path.open d=(format!("M{from} 0L{stop} {y}")) {}
+                path d=(format!("M{stop} {y}{cross}")) {}
+            }
         }
     };
-    if !label.is_empty() {
-        let label = truncate_with_ellipsis(label, MAX_LABEL_CHARS);
-        let width = label.chars().count() * (CHAR_WIDTH - 1) + 4;
-        let x = if to < from { from.saturating_sub(width) } else { from + 4 };
-        let x = x.min(right.saturating_sub(width)).max(TIME_WIDTH);
-        let _ =
-            write!(svg, "<text class=\"label\" x=\"{x}\" y=\"-5\">{}</text>", escape_html(label));
+    let label = truncate_with_ellipsis(label, MAX_LABEL_CHARS);
+    let width = label.chars().count() * (CHAR_WIDTH - 1) + 4;
+    let label_x = if to < from { from.saturating_sub(width) } else { from + 4 };
+    let label_x = label_x.min(right.saturating_sub(width)).max(TIME_WIDTH);
+    html! {
+        (arrow)
+        @if !label.is_empty() { text.label x=(label_x) y="-5" { (label) } }
     }
-    svg
 }

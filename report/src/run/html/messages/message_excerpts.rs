@@ -2,8 +2,8 @@
 //! excerpts are shown, to limit the size of the page.
 
 use std::collections::BTreeSet;
-use std::fmt::Write;
 
+use maud::{Html, html};
 use rashomon_checker::VerdictKind;
 use rashomon_checker::internal::common::text::truncate_with_ellipsis;
 use rashomon_checker::internal::verdict::counterexample::OperationLine;
@@ -13,7 +13,7 @@ use rashomon_harness::internal::text::figures::{count, instant, many, span};
 use super::message_diagram::{Delivery, DiagramRow, Participant, RowSymbol, draw_message_diagram};
 use super::message_record::{MessageRecord, RecordedMessage};
 use super::simulated_messages::operation_rows;
-use crate::document::escape::escape_html;
+use crate::document::wording::faults::fault_label;
 use crate::run::html::Page;
 use crate::run::html::counterexample::displayed_operations::DisplayedOperation;
 use crate::run::html::timeline::operations::Operations;
@@ -34,34 +34,25 @@ const MAX_NODES_UNFILTERED: usize = 5;
 /// fit.
 const MAX_TOTAL_BODY_BYTES: usize = 200_000;
 
-/// Renders the report section with the message diagrams. Returns an empty string if the run
-/// recorded no messages.
+/// Renders the message diagrams, if the run recorded messages.
 pub(crate) fn render_recorded_messages(
     page: &Page<'_>,
     shown: &[DisplayedOperation<'_>],
     operations: &Operations,
-) -> String {
+) -> Html {
     let record = operations.directory().map(MessageRecord::read).unwrap_or_default();
     let all = &record.messages;
     if all.is_empty() && record.gaps.is_empty() {
-        return String::new();
+        return Html::default();
     }
     let is_violation = page.verdict == VerdictKind::Violation;
     let evidence =
         if is_violation { violating_operations(page, shown, operations) } else { Vec::new() };
     let view = ExcerptRenderer { record: &record, page, evidence: &evidence };
-    let mut html = view.render_introduction();
-    let mut is_open = true;
+    let mut excerpts = Vec::new();
     let mut add = |title: &str, indices: Vec<usize>| {
         if !indices.is_empty() {
-            let _ = write!(
-                html,
-                "<details{}><summary>{} ({})</summary>{}</details>",
-                if std::mem::take(&mut is_open) { " open" } else { "" },
-                escape_html(title),
-                many(indices.len(), "message"),
-                view.render_diagram(&indices)
-            );
+            excerpts.push((title.to_owned(), indices));
         }
     };
     let (title, indices) = view.counterexample_excerpt();
@@ -84,7 +75,15 @@ pub(crate) fn render_recorded_messages(
         add("The end of the run", (all.len() - EXCERPT_MESSAGES..all.len()).collect());
     }
     add("Setup, before the first operation", (0..start.min(EXCERPT_MESSAGES)).collect());
-    html + "</section>"
+    html! {
+        (view.render_introduction())
+        @for (position, (title, indices)) in excerpts.iter().enumerate() {
+            details open[position == 0] {
+                summary { (title) " (" (many(indices.len(), "message")) ")" }
+                (view.render_diagram(indices))
+            }
+        }
+    }
 }
 
 /// Returns the operations that prove the violation. The transactions of a dependency cycle are
@@ -116,7 +115,7 @@ fn operations_at_lines<'a>(
 ) -> Vec<DisplayedOperation<'a>> {
     let is_named = |it: &&OperationLine| lines.contains(&it.line) || lines.contains(&it.end_line);
     let named = operations.lines().iter().filter(is_named).take(EXCERPT_MESSAGES / 2);
-    named.map(|line| DisplayedOperation { line, role: None, culprit: false }).collect()
+    named.map(DisplayedOperation::plain).collect()
 }
 
 fn is_client(name: &str) -> bool {
@@ -130,24 +129,21 @@ struct ExcerptRenderer<'a> {
 }
 
 impl ExcerptRenderer<'_> {
-    fn render_introduction(&self) -> String {
+    fn render_introduction(&self) -> Html {
         let all = &self.record.messages;
-        let mut html = format!(
-            "<section id=\"messages\"><h2>Messages</h2><p>{} in <code>messages/</code>: {} lost, {}. \
-             Time runs downwards. Hover over a message to see its body. Client messages are blue, \
-             errors are magenta, and lost messages are orange and end in a cross.",
-            many(all.len(), "message"),
-            count(all.iter().filter(|it| it.end == Delivery::Lost).count()),
-            many(all.iter().filter(|it| it.is_error()).count(), "error"),
-        );
-        for reason in self.record.gaps.values().collect::<BTreeSet<_>>().into_iter().take(5) {
-            let _ = write!(
-                html,
-                " <strong>Some messages were not recorded: {}.</strong>",
-                escape_html(reason)
-            );
+        let lost = all.iter().filter(|it| it.end == Delivery::Lost).count();
+        let errors = all.iter().filter(|it| it.is_error()).count();
+        let reasons: BTreeSet<_> = self.record.gaps.values().collect();
+        html! {
+            p {
+                (many(all.len(), "message")) " in " code { "messages/" } ": " (count(lost)) " lost, "
+                (many(errors, "error")) ". Time runs downwards. Hover over a message to see its body. "
+                "Client messages are blue, errors are magenta, and lost messages are orange and end in a cross."
+                @for reason in reasons.into_iter().take(5) {
+                    " " strong { "Some messages were not recorded: " (reason) "." }
+                }
+            }
         }
-        html + "</p>"
     }
 
     /// Returns a title, and the indices of the messages around each invocation and completion in
@@ -183,7 +179,7 @@ impl ExcerptRenderer<'_> {
     }
 
     /// Draws the messages at `indices`, which must be ascending and non-empty.
-    fn render_diagram(&self, indices: &[usize]) -> String {
+    fn render_diagram(&self, indices: &[usize]) -> Html {
         let MessageRecord { messages, origin, nodes, gaps } = self.record;
         let chosen: Vec<&RecordedMessage> = indices.iter().map(|index| &messages[*index]).collect();
         let mut names: Vec<&str> = chosen.iter().flat_map(|it| [it.sender(), &it.dest]).collect();
@@ -231,7 +227,7 @@ impl ExcerptRenderer<'_> {
         }
         for fault in self.page.coverage.actual_faults() {
             for (time, event) in [(Some(fault.from_ns), "fault"), (fault.to_ns, "healed")] {
-                let description = format!("{event}: {}", fault.sentence);
+                let description = format!("{event}: {}", fault_label(fault));
                 notes.extend(
                     time.map(|it| {
                         separator_row(it.saturating_add(*origin), instant(it), description)
@@ -272,7 +268,7 @@ impl ExcerptRenderer<'_> {
         let visible = truncate_with_ellipsis(body, max_body_chars);
         let mut details = format!("#{id} {src} → {dest}{via}, {outcome}\n{visible}");
         if visible != *body || body.len() < *bytes {
-            let _ = write!(details, "\n(truncated: the full body has {})", many(*bytes, "byte"));
+            details += &format!("\n(truncated: the full body has {})", many(*bytes, "byte"));
         }
         let time = match sent.checked_sub(self.record.origin) {
             Some(time) => instant(time),

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use maud::{Html, html};
 use rashomon_checker::internal::common::sort;
 use rashomon_harness::internal::results::messages::{DeliveryStatus, MessageLine};
 use rashomon_harness::internal::text::figures;
@@ -10,14 +11,14 @@ use rashomon_harness::internal::text::figures;
 use super::message_diagram::{Delivery, DiagramRow, Participant, RowSymbol, draw_message_diagram};
 use crate::run::html::counterexample::displayed_operations::DisplayedOperation;
 
-/// Renders the report section with the message diagram. Returns an empty string if no messages were
-/// recorded.
+/// Renders the message diagram, if messages were recorded.
 pub(crate) fn render_simulated_messages(
     messages: &[MessageLine],
     shown: &[DisplayedOperation<'_>],
-) -> String {
-    let Some(first) = messages.first() else { return String::new() };
-    let names: BTreeSet<&String> = messages.iter().flat_map(|it| [&it.from, &it.to]).collect();
+) -> Html {
+    let Some(first) = messages.first() else { return Html::default() };
+    let mut names: BTreeSet<&String> = messages.iter().flat_map(|it| [&it.from, &it.to]).collect();
+    names.extend(shown.iter().filter_map(|shown| shown.line.node.as_ref()));
     let mut names: Vec<&String> = names.into_iter().collect();
     // Sort by length first, so that n10 comes after n9.
     sort::by(&mut names, |name| (name.len(), *name));
@@ -28,15 +29,16 @@ pub(crate) fn render_simulated_messages(
         .collect();
     let dots =
         shown.iter().filter_map(|it| Some(operation_rows(it, lane(it.line.node.as_ref()?)?, 0)));
-    rows.extend(dots.flatten().filter(|row| row.at >= first.time_ns));
+    rows.extend(dots.flatten());
     let lanes: Vec<Participant> =
         names.iter().map(|name| Participant { name: (*name).clone(), is_client: false }).collect();
-    format!(
-        "<section id=\"messages\"><h2>Messages between nodes</h2>\
-         <p>The last messages up to the violation. Dashed arrows were not delivered. Point at a row \
-         for the message's fields.</p>{}</section>",
-        draw_message_diagram(&lanes, rows)
-    )
+    html! {
+        p {
+            "The operations of the violation, and the last messages of the nodes involved, from "
+            (figures::instant(first.time_ns)) " on. Time runs downwards. Dashed arrows were not delivered."
+        }
+        (draw_message_diagram(&lanes, rows))
+    }
 }
 
 fn message_row(message: &MessageLine, from: usize, to: usize) -> DiagramRow {
@@ -52,7 +54,7 @@ fn message_row(message: &MessageLine, from: usize, to: usize) -> DiagramRow {
         class,
         mark: RowSymbol::Arrow { from, to, label: String::new(), end },
         description: format!("{outcome}{}", message.text.lines().next().unwrap_or_default()),
-        details: message.text.clone(),
+        details: String::new(),
     }
 }
 

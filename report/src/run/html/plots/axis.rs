@@ -1,6 +1,8 @@
 //! The time axis that the plots of a page share.
 
-use std::fmt::Write;
+use maud::{Html, html};
+
+use crate::run::html::markup::pixels;
 
 pub(crate) const WIDTH: f64 = 1180.0;
 pub(crate) const LEFT_MARGIN: f64 = 62.0;
@@ -14,16 +16,22 @@ pub(crate) fn x_of_time(time: u64, end: u64) -> f64 {
 
 /// Draws an axis that ends at `end` nanoseconds, with ticks at round numbers of seconds, minutes or
 /// hours.
-pub(crate) fn draw_time_axis(svg: &mut String, end: u64, bottom: f64) {
-    let _ =
-        write!(svg, r#"<path class="axis" d="M{LEFT_MARGIN} {bottom}H{}"/>"#, WIDTH - RIGHT_MARGIN);
-    for (seconds, label) in time_ticks(end as f64 / 1e9, 10.0) {
-        let x = x_of_time((seconds * 1e9) as u64, end);
-        let _ = write!(
-            svg,
-            r#"<path class="axis" d="M{x:.1} {bottom}v4"/><text class="tick middle" x="{x:.1}" y="{:.1}">{label}</text>"#,
-            bottom + 17.0,
-        );
+pub(crate) fn draw_time_axis(end: u64, bottom: f64) -> Html {
+    html! {
+        path.axis d=(format!("M{LEFT_MARGIN} {bottom}H{}", WIDTH - RIGHT_MARGIN)) {}
+        @for (seconds, label) in time_ticks(end as f64 / 1e9, 10.0) {
+            @let x = pixels(x_of_time((seconds * 1e9) as u64, end));
+            path.axis d=(format!("M{x} {bottom}v4")) {}
+            text.tick.middle x=(x) y=(pixels(bottom + 17.0)) { (label) }
+        }
+    }
+}
+
+/// Draws a horizontal grid line at `y`, with `label` in the left margin.
+pub(crate) fn draw_grid_line(y: f64, label: &str) -> Html {
+    html! {
+        path.grid d=(format!("M{LEFT_MARGIN} {y:.1}H{}", WIDTH - RIGHT_MARGIN)) {}
+        text.tick.end x=(LEFT_MARGIN - 6.0) y=(pixels(y + 4.0)) { (label) }
     }
 }
 
@@ -66,11 +74,7 @@ mod tests {
 
     #[test]
     fn long_runs_are_labelled_in_minutes_and_hours() {
-        let render = |seconds: u64| {
-            let mut svg = String::new();
-            draw_time_axis(&mut svg, seconds * 1_000_000_000, 100.0);
-            svg
-        };
+        let render = |seconds: u64| draw_time_axis(seconds * 1_000_000_000, 100.0).into_string();
         for (seconds, last) in [(20, ">20 s<"), (3_600, ">60 min<"), (259_200, ">70 h<")] {
             assert!(render(seconds).contains(last), "{}", render(seconds));
         }

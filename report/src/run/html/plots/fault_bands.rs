@@ -1,19 +1,12 @@
 //! Draws faults as background bands. Kinds of fault differ by fill pattern, not by colour.
 
-use std::fmt::{Display, Write};
-
+use maud::{Html, html};
 use rashomon_harness::internal::events::fault_log::FaultSpan;
 
-/// SVG fill patterns for the kinds of fault. The interactive timeline's JavaScript draws the same
-/// patterns.
-const FILL_PATTERNS: [&str; 4] = [
-    r#"<path d="M-2 10 10 -2M6 14 14 6"/>"#,
-    r#"<path d="M0 4h12M4 0v12"/>"#,
-    r#"<path d="M-2 2 10 14M6 -2 14 6"/>"#,
-    r#"<circle cx="3" cy="3" r="1.2"/><circle cx="9" cy="9" r="1.2"/>"#,
-];
+use crate::run::html::markup::pixels;
 
-/// Returns the index in `FILL_PATTERNS` for a kind of fault.
+/// Returns the number of the fill pattern for a kind of fault. The timeline's script draws the same
+/// patterns.
 pub(crate) fn pattern_index(kind: &str) -> usize {
     match kind {
         "cut" => 0,
@@ -25,36 +18,34 @@ pub(crate) fn pattern_index(kind: &str) -> usize {
 
 /// Returns the SVG definitions that all diagrams share: the fault patterns, the hatching of failed
 /// operations and the gradient of indeterminate ones.
-pub(crate) fn svg_definitions() -> String {
-    let mut svg =
-        String::from(r#"<svg class="definitions" width="0" height="0" aria-hidden="true"><defs>"#);
-    for (number, lines) in FILL_PATTERNS.iter().enumerate() {
-        // Writing to a string cannot fail.
-        let _ = write!(
-            svg,
-            r#"<pattern id="pattern-{number}" class="pattern" width="12" height="12" patternUnits="userSpaceOnUse">{lines}</pattern>"#
-        );
+pub(crate) fn svg_definitions() -> Html {
+    let patterns = [
+        html! { path d="M-2 10 10 -2M6 14 14 6" {} },
+        html! { path d="M0 4h12M4 0v12" {} },
+        html! { path d="M-2 2 10 14M6 -2 14 6" {} },
+        html! { circle cx="3" cy="3" r="1.2" {} circle cx="9" cy="9" r="1.2" {} },
+    ];
+    html! {
+        svg.definitions width="0" height="0" aria-hidden="true" { defs {
+            @for (number, shapes) in patterns.iter().enumerate() {
+                pattern.pattern id={ "pattern-" (number) } width="12" height="12" patternUnits="userSpaceOnUse" { (shapes) }
+            }
+            pattern.hatch id="hatch" width="6" height="6" patternUnits="userSpaceOnUse" { path d="M-1 4 4-1M2 7 7 2" {} }
+            linearGradient.fade id="fade" { stop offset="0.45" {} stop offset="1" stop-opacity="0" {} }
+        } }
     }
-    svg += r#"<pattern id="hatch" class="hatch" width="6" height="6" patternUnits="userSpaceOnUse"><path d="M-1 4 4-1M2 7 7 2"/></pattern>"#;
-    svg += r#"<linearGradient id="fade" class="fade"><stop offset="0.45"/><stop offset="1" stop-opacity="0"/></linearGradient>"#;
-    svg += "</defs></svg>";
-    svg
 }
 
-/// Returns an SVG rectangle, filled with the pattern for its kind, that marks the period in which
-/// `fault` was active. `x` and `width` are numbers of pixels, or percentages.
-pub(crate) fn fault_band<X: Display>(
-    fault: &FaultSpan,
-    x: X,
-    y: f64,
-    width: X,
-    height: f64,
-) -> String {
-    let class = if fault.took_effect { "band" } else { "band missed" };
-    let pattern = pattern_index(&fault.kind);
-    format!(
-        r#"<g class="{class}"><rect class="wash" x="{x:.1}" y="{y:.1}" width="{width:.1}" height="{height:.1}"/><rect fill="url(#pattern-{pattern})" x="{x:.1}" y="{y:.1}" width="{width:.1}" height="{height:.1}"/></g>"#
-    )
+/// Draws a rectangle, filled with the pattern for its kind, that marks the period in which `fault` was
+/// active. `x` and `width` are numbers of pixels, or percentages.
+pub(crate) fn fault_band(fault: &FaultSpan, x: &str, y: f64, width: &str, height: f64) -> Html {
+    let (y, height) = (pixels(y), pixels(height));
+    html! {
+        g.band.missed[!fault.took_effect] {
+            rect.wash x=(x) y=(y) width=(width) height=(height) {}
+            rect fill={ "url(#pattern-" (pattern_index(&fault.kind)) ")" } x=(x) y=(y) width=(width) height=(height) {}
+        }
+    }
 }
 
 /// Assigns each interval to the first row in which it overlaps no other. Intervals that do not fit
@@ -88,7 +79,7 @@ mod tests {
 
     #[test]
     fn every_pattern_is_defined() {
-        let definitions = svg_definitions();
+        let definitions = svg_definitions().into_string();
         for kind in ["cut", "kill", "hold", "clock", "</svg>"] {
             assert!(definitions.contains(&format!("id=\"pattern-{}\"", pattern_index(kind))));
         }

@@ -1,14 +1,14 @@
 //! Plots each process's memory use over time, to reveal leaks that do not affect the verdict.
 
 use std::collections::BTreeSet;
-use std::fmt::Write;
 
+use maud::{Html, html};
 use rashomon_checker::internal::common::sort;
 use rashomon_harness::internal::events::fault_log::MemoryUse;
 use rashomon_harness::internal::text::figures;
 
-use super::axis::{self, LEFT_MARGIN, RIGHT_MARGIN, WIDTH};
-use crate::document::escape::escape_html;
+use super::axis::{self, RIGHT_MARGIN, WIDTH};
+use crate::run::html::markup::pixels;
 
 const TOP_MARGIN: f64 = 10.0;
 /// Minimum y coordinate of the time axis. The plot grows if its labels need more room.
@@ -18,48 +18,35 @@ const AXIS_HEIGHT: f64 = 24.0;
 const LABEL_HEIGHT: f64 = 14.0;
 
 /// Draws the plot. Returns `None` if there are fewer than two samples.
-pub(crate) fn draw_memory_plot(readings: &[MemoryUse]) -> Option<String> {
+pub(crate) fn draw_memory_plot(readings: &[MemoryUse]) -> Option<Html> {
     let end = readings.last().filter(|_| readings.len() > 1)?.time_ns.max(1);
     let peak = readings.iter().flat_map(|reading| reading.bytes.values()).max()?;
     let processes: BTreeSet<&String> = readings.iter().flat_map(|it| it.bytes.keys()).collect();
     let bottom = MIN_BOTTOM.max(TOP_MARGIN + LABEL_HEIGHT * (processes.len() - 1) as f64);
     let height = bottom + AXIS_HEIGHT;
     let y = |bytes: u64| bottom - (bottom - TOP_MARGIN) * (bytes as f64 / (*peak).max(1) as f64);
-    let mut svg = format!(
-        r#"<svg class="plot" viewBox="0 0 {WIDTH} {height}" width="{WIDTH}" height="{height}" role="img" aria-label="Memory use of each process over time">"#
-    );
-    for bytes in [peak / 2, *peak] {
-        let (y, right) = (y(bytes), WIDTH - RIGHT_MARGIN);
-        let _ = write!(
-            svg,
-            r#"<path class="grid" d="M{LEFT_MARGIN} {y:.1}H{right}"/><text class="tick end" x="{:.1}" y="{:.1}">{}</text>"#,
-            LEFT_MARGIN - 6.0,
-            y + 4.0,
-            figures::size(usize::try_from(bytes).unwrap_or(usize::MAX)),
-        );
-    }
-    let mut labels = Vec::new();
-    for process in processes {
-        let point = |reading: &MemoryUse| {
-            let bytes = reading.bytes.get(process)?;
-            Some((axis::x_of_time(reading.time_ns, end), y(*bytes)))
-        };
-        let class = if process == "rashomon" { "line p99" } else { "line" };
-        let _ = write!(
-            svg,
-            r#"<path class="{class}" d="{}"/>"#,
-            svg_path_data(readings.iter().map(point))
-        );
-        labels.extend(readings.iter().rev().find_map(point).map(|(_, y)| (y, process)));
-    }
-    for (y, process) in spread_labels(labels, bottom) {
-        let class = if process == "rashomon" { "line-name p99" } else { "line-name" };
-        let (x, process) = (WIDTH - RIGHT_MARGIN + 5.0, escape_html(process));
-        let _ = write!(svg, r#"<text class="{class}" x="{x}" y="{:.1}">{process}</text>"#, y + 4.0);
-    }
-    axis::draw_time_axis(&mut svg, end, bottom);
-    svg += "</svg>";
-    Some(svg)
+    let point = |process: &String, reading: &MemoryUse| {
+        Some((axis::x_of_time(reading.time_ns, end), y(*reading.bytes.get(process)?)))
+    };
+    let labels = processes.iter().filter_map(|process| {
+        let (_, y) = readings.iter().rev().find_map(|reading| point(process, reading))?;
+        Some((y, *process))
+    });
+    Some(html! {
+        svg.plot viewBox={ "0 0 " (WIDTH) " " (height) } width=(WIDTH) height=(height) role="img"
+            aria-label="Memory use of each process over time" {
+            @for bytes in [peak / 2, *peak] {
+                (axis::draw_grid_line(y(bytes), &figures::size(usize::try_from(bytes).unwrap_or(usize::MAX))))
+            }
+            @for process in &processes {
+                path.line.p99[*process == "rashomon"] d=(svg_path_data(readings.iter().map(|it| point(process, it)))) {}
+            }
+            @for (y, process) in spread_labels(labels.collect(), bottom) {
+                text.line-name.p99[process == "rashomon"] x=(WIDTH - RIGHT_MARGIN + 5.0) y=(pixels(y + 4.0)) { (process) }
+            }
+            (axis::draw_time_axis(end, bottom))
+        }
+    })
 }
 
 /// Returns SVG path data through `points`, with a gap at each `None`.
@@ -67,7 +54,7 @@ fn svg_path_data(points: impl Iterator<Item = Option<(f64, f64)>>) -> String {
     let (mut path, mut command) = (String::new(), 'M');
     for point in points {
         if let Some((x, y)) = point {
-            let _ = write!(path, "{command}{x:.1} {y:.1}");
+            path += &format!("{command}{x:.1} {y:.1}");
         }
         command = if point.is_some() { 'L' } else { 'M' };
     }
@@ -106,12 +93,12 @@ mod tests {
         let [first, last] =
             [1, 4].map(|at| memory_sample(at, &[("n1", 10 << 20), ("n<2>", 20 << 20)]));
         let readings = [first, memory_sample(2, &[("n1", 10 << 20)]), last];
-        let svg = draw_memory_plot(&readings).unwrap();
+        let svg = draw_memory_plot(&readings).unwrap().into_string();
         assert_eq!(svg.matches("class=\"line\"").count(), 2);
         assert!(svg.contains(">20.0 MiB<") && svg.contains("n&lt;2&gt;"), "{svg}");
         let second = svg.split("class=\"line\" d=\"").nth(2).unwrap().split('"').next().unwrap();
         assert_eq!(second.matches('M').count(), 2, "{second}");
-        assert_eq!((draw_memory_plot(&readings[..1]), draw_memory_plot(&[])), (None, None));
+        assert!(draw_memory_plot(&readings[..1]).is_none() && draw_memory_plot(&[]).is_none());
     }
 
     #[test]
@@ -130,8 +117,9 @@ mod tests {
         for nodes in [3, 5, 25] {
             let names: Vec<String> = (1..=nodes).map(|node| format!("n{node}")).collect();
             let bytes: Vec<(&str, u64)> = names.iter().map(|name| (&**name, 10 << 20)).collect();
-            let svg =
-                draw_memory_plot(&[memory_sample(1, &bytes), memory_sample(2, &bytes)]).unwrap();
+            let svg = draw_memory_plot(&[memory_sample(1, &bytes), memory_sample(2, &bytes)])
+                .unwrap()
+                .into_string();
             let labels = svg.split("class=\"line-name").skip(1);
             let baselines: Vec<f64> = labels.map(|label| number_after(label, " y=\"")).collect();
             assert_eq!(baselines.len(), nodes);

@@ -1,15 +1,14 @@
 //! Plots latency and throughput over time, with faults in the background. The plot is static SVG,
 //! so that it works without scripts and in print.
 
-use std::fmt::Write;
-
+use maud::{Html, html};
 use rashomon_checker::internal::history::operation::Outcome;
 use rashomon_harness::internal::results::statistics::Coverage;
 use rashomon_harness::internal::text::figures;
 
 use super::axis::{self, LEFT_MARGIN, RIGHT_MARGIN, WIDTH};
 use super::fault_bands::fault_band;
-use crate::document::escape::escape_html;
+use crate::run::html::markup::pixels;
 use crate::run::html::timeline::operations::OperationTimes;
 
 const LATENCY_PANEL: PlotPanel = PlotPanel { top: 8.0, height: 132.0 };
@@ -24,22 +23,20 @@ const OPERATIONS_PER_BUCKET: usize = 20;
 pub(crate) fn draw_latency_and_throughput(
     buckets: Option<&TimeBuckets>,
     coverage: &Coverage,
-) -> Option<String> {
+) -> Option<Html> {
     let buckets = buckets?;
     let latency = LatencyScale::of(buckets)?;
-    let mut svg = String::new();
-    let _ = write!(
-        svg,
-        r#"<svg class="plot" viewBox="0 0 {WIDTH} {HEIGHT}" width="{WIDTH}" height="{HEIGHT}" role="img" aria-label="Latency and operations per second over time; the tables below give the totals">"#
-    );
-    draw_faults_and_leaders(&mut svg, buckets, coverage);
-    latency.draw_grid(&mut svg);
-    latency.draw_percentile_line(&mut svg, "p99", buckets, |bucket| bucket.quantile(99));
-    latency.draw_percentile_line(&mut svg, "p50", buckets, |bucket| bucket.quantile(50));
-    draw_throughput(&mut svg, buckets);
-    axis::draw_time_axis(&mut svg, buckets.end, THROUGHPUT_PANEL.bottom());
-    svg += "</svg>";
-    Some(svg)
+    Some(html! {
+        svg.plot viewBox={ "0 0 " (WIDTH) " " (HEIGHT) } width=(WIDTH) height=(HEIGHT) role="img"
+            aria-label="Latency and operations per second over time; the table above gives the totals" {
+            (draw_faults_and_leaders(buckets, coverage))
+            @for (y, label) in latency.grid_lines() { (axis::draw_grid_line(y, &label)) }
+            (latency.draw_percentile_line(99, buckets))
+            (latency.draw_percentile_line(50, buckets))
+            (draw_throughput(buckets))
+            (axis::draw_time_axis(buckets.end, THROUGHPUT_PANEL.bottom()))
+        }
+    })
 }
 
 struct PlotPanel {
@@ -125,29 +122,22 @@ impl TimeBuckets {
     }
 }
 
-fn draw_faults_and_leaders(svg: &mut String, buckets: &TimeBuckets, coverage: &Coverage) {
-    for fault in coverage.actual_faults() {
-        let from = buckets.x_of_time(fault.from_ns);
-        let to = fault.to_ns.map_or(WIDTH - RIGHT_MARGIN, |to| buckets.x_of_time(to));
-        svg.push_str(&fault_band(
-            fault,
-            from,
-            LATENCY_PANEL.top,
-            to - from,
-            THROUGHPUT_PANEL.bottom() - LATENCY_PANEL.top,
-        ));
-    }
-    for leader in coverage.leaders.iter().filter(|leader| leader.time_ns <= buckets.end) {
-        let x = buckets.x_of_time(leader.time_ns);
-        let _ = write!(
-            svg,
-            r#"<g class="leader"><path d="M{x:.1} {}V{}"/><title>{} is leader{}, from {}</title></g>"#,
-            LATENCY_PANEL.top,
-            THROUGHPUT_PANEL.bottom(),
-            escape_html(&leader.node),
-            leader.term_text(", ", ""),
-            figures::instant(leader.time_ns),
-        );
+fn draw_faults_and_leaders(buckets: &TimeBuckets, coverage: &Coverage) -> Html {
+    let (top, bottom) = (LATENCY_PANEL.top, THROUGHPUT_PANEL.bottom());
+    html! {
+        @for fault in coverage.actual_faults() {
+            @let from = buckets.x_of_time(fault.from_ns);
+            @let to = fault.to_ns.map_or(WIDTH - RIGHT_MARGIN, |to| buckets.x_of_time(to));
+            (fault_band(fault, &pixels(from), top, &pixels(to - from), bottom - top))
+        }
+        @for leader in coverage.leaders.iter().filter(|leader| leader.time_ns <= buckets.end) {
+            g.leader {
+                path d=(format!("M{:.1} {top}V{bottom}", buckets.x_of_time(leader.time_ns))) {}
+                title {
+                    (leader.node) " is leader" (leader.term_text(", ", "")) ", from " (figures::instant(leader.time_ns))
+                }
+            }
+        }
     }
 }
 
@@ -170,8 +160,10 @@ impl LatencyScale {
         LATENCY_PANEL.bottom() - LATENCY_PANEL.height * share
     }
 
-    /// Draws grid lines at powers of ten, and also at 2 and 5 times those if the range is narrow.
-    fn draw_grid(&self, svg: &mut String) {
+    /// Returns the height and the label of each grid line. They are at powers of ten, and also at 2 and 5
+    /// times those if the range is narrow.
+    fn grid_lines(&self) -> Vec<(f64, String)> {
+        let mut lines = Vec::new();
         let fine = self.high - self.low < 1.5;
         let steps: &[u64] = if fine { &[1, 2, 5] } else { &[1] };
         for power in 0..15 {
@@ -181,82 +173,67 @@ impl LatencyScale {
                 if log < self.low || log > self.high {
                     continue;
                 }
-                let (y, right) = (self.y_of_latency(ns), WIDTH - RIGHT_MARGIN);
                 let label = match ns {
                     1_000_000_000.. => format!("{} s", ns / 1_000_000_000),
                     1_000_000.. => format!("{} ms", ns / 1_000_000),
                     _ => format!("{} µs", ns as f64 / 1e3),
                 };
-                let _ = write!(
-                    svg,
-                    r#"<path class="grid" d="M{LEFT_MARGIN} {y:.1}H{right}"/><text class="tick end" x="{:.1}" y="{:.1}">{label}</text>"#,
-                    LEFT_MARGIN - 6.0,
-                    y + 4.0,
-                );
+                lines.push((self.y_of_latency(ns), label));
             }
         }
+        lines
     }
 
     /// Draws the line of one percentile, with gaps where no operation succeeded.
-    fn draw_percentile_line(
-        &self,
-        svg: &mut String,
-        name: &str,
-        buckets: &TimeBuckets,
-        quantile: impl Fn(&TimeBucket) -> Option<u64>,
-    ) {
+    fn draw_percentile_line(&self, percent: usize, buckets: &TimeBuckets) -> Html {
         let mut path = String::new();
         let mut last = None;
         let mut pen_down = false;
         for (index, bucket) in buckets.buckets.iter().enumerate() {
-            let value = quantile(bucket);
+            let value = bucket.quantile(percent);
             if let Some(ns) = value {
                 let (from, to, y) =
                     (buckets.left_edge(index), buckets.left_edge(index + 1), self.y_of_latency(ns));
                 let command = if pen_down { 'L' } else { 'M' };
                 // Draw each bucket as a horizontal step, so that an isolated bucket is visible.
-                let _ = write!(path, "{command}{from:.1} {y:.1}H{to:.1}");
+                path += &format!("{command}{from:.1} {y:.1}H{to:.1}");
                 last = Some((to, y));
             }
             pen_down = value.is_some();
         }
-        if let Some((x, y)) = last {
-            let _ = write!(
-                svg,
-                r#"<path class="line {name}" d="{path}"/><text class="line-name {name}" x="{:.1}" y="{:.1}">{name}</text>"#,
-                x + 5.0,
-                // p99 is never below p50, so these offsets keep the two labels apart.
-                if name == "p99" { y + 1.0 } else { y + 10.0 },
-            );
+        let Some((x, y)) = last else { return Html::default() };
+        // p99 is never below p50, so these offsets keep the two labels apart.
+        let label_y = if percent == 99 { y + 1.0 } else { y + 10.0 };
+        html! {
+            path class={ "line p" (percent) } d=(path) {}
+            text class={ "line-name p" (percent) } x=(pixels(x + 5.0)) y=(pixels(label_y)) { "p" (percent) }
         }
     }
 }
 
 /// Draws operations per second as bars, stacked by outcome.
-fn draw_throughput(svg: &mut String, buckets: &TimeBuckets) {
+fn draw_throughput(buckets: &TimeBuckets) -> Html {
     let max_count = buckets.buckets.iter().map(TimeBucket::count).max().unwrap_or(0).max(1);
+    let mut bars = Vec::new();
     for (index, bucket) in buckets.buckets.iter().enumerate() {
         let (from, to) = (buckets.left_edge(index), buckets.left_edge(index + 1));
+        let width = pixels((to - from - 0.8).max(0.5));
         let mut y = THROUGHPUT_PANEL.bottom();
         let parts = [("ok", bucket.latencies.len()), ("fail", bucket.fail), ("info", bucket.info)];
         for (class, count) in parts.into_iter().filter(|&(_, count)| count > 0) {
             let height = THROUGHPUT_PANEL.height * count as f64 / max_count as f64;
             y -= height;
-            let _ = write!(
-                svg,
-                r#"<rect class="rate {class}" x="{from:.1}" y="{y:.1}" width="{:.1}" height="{height:.1}"/>"#,
-                (to - from - 0.8).max(0.5),
-            );
+            bars.push(html! {
+                rect class={ "rate " (class) } x=(pixels(from)) y=(pixels(y)) width=(width) height=(pixels(height)) {}
+            });
         }
     }
     let rate = max_count as f64 / buckets.seconds_per_bucket();
-    let _ = write!(
-        svg,
-        r#"<text class="tick end" x="{x:.1}" y="{:.1}">{rate:.0}/s</text><text class="tick end" x="{x:.1}" y="{:.1}">0</text>"#,
-        THROUGHPUT_PANEL.top + 9.0,
-        THROUGHPUT_PANEL.bottom(),
-        x = LEFT_MARGIN - 6.0,
-    );
+    html! {
+        @for bar in bars { (bar) }
+        text.tick.end x=(LEFT_MARGIN - 6.0) y=(THROUGHPUT_PANEL.top + 9.0) { (format!("{rate:.0}/s")) }
+        text.tick.end x=(LEFT_MARGIN - 6.0) y=(THROUGHPUT_PANEL.bottom()) { "0" }
+    }
 }
 
 #[cfg(test)]

@@ -1,32 +1,89 @@
-//! Chooses the time axis of a history: recorded timestamps, or the order of events if there are
-//! none.
+//! Chooses the time axis of a history: recorded times with or without a unit, or the order of events if
+//! there are none.
 
 use rashomon_checker::internal::verdict::counterexample::OperationLine;
+use rashomon_harness::internal::text::figures;
+
+use super::operations::OperationTimes;
+
+/// A request over a network takes longer than this many nanoseconds. If most operations are shorter, the
+/// history's times may have any unit.
+const MIN_PLAUSIBLE_NS: u64 = 10_000;
+/// The origin of recorded numbers is a multiple of this, so that round numbers stay round.
+const ORIGIN_STEP: u64 = 1_000_000_000;
 
 /// The unit of the horizontal axis.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum AxisUnit {
     /// Nanoseconds since the run began.
     Time,
+    /// The recorded numbers, whose unit is unknown. The script counts from `origin`, because its numbers
+    /// have only 53 bits.
+    Number { origin: u64 },
     /// Position of the event in the history. Faults have only timestamps, so they cannot be drawn
     /// on this axis.
     EventOrder,
 }
 
 impl AxisUnit {
-    /// Chooses timestamps as the axis unit if all operations have them, and event positions
-    /// otherwise.
-    pub(crate) fn of<'a>(mut operations: impl Iterator<Item = &'a OperationLine>) -> Self {
+    /// Chooses the unit for a history that has these `operations`.
+    pub(crate) fn of_history(operations: impl Iterator<Item = OperationTimes>) -> Self {
+        let (mut short, mut long, mut first, mut last) = (0, 0, u64::MAX, 0);
+        for times in operations {
+            let Some(from) = times.from.filter(|_| times.has_timestamps()) else {
+                return AxisUnit::EventOrder;
+            };
+            (first, last) = (first.min(from), last.max(from));
+            match times.to.map_or(0, |to| to.saturating_sub(from)) {
+                // A coarse clock of any unit gives this duration.
+                0 => {}
+                1..MIN_PLAUSIBLE_NS => short += 1,
+                _ => long += 1,
+            }
+        }
+        let is_brief = long == 0 && last.checked_sub(first).is_some_and(|it| it < MIN_PLAUSIBLE_NS);
+        match short > long || is_brief {
+            true => AxisUnit::Number { origin: first - first % ORIGIN_STEP },
+            false => AxisUnit::Time,
+        }
+    }
+
+    /// Returns this unit if all `operations` have timestamps, and event positions otherwise.
+    pub(crate) fn if_timed<'a>(
+        self,
+        mut operations: impl Iterator<Item = &'a OperationLine>,
+    ) -> Self {
         let timed = |line: &OperationLine| {
             line.from_ns.is_some() && (line.to_ns.is_some() || line.ret.is_none())
         };
-        if operations.all(timed) { AxisUnit::Time } else { AxisUnit::EventOrder }
+        if operations.all(timed) { self } else { AxisUnit::EventOrder }
+    }
+
+    /// Returns whether the axis shows times, so that faults have a place on it.
+    pub(crate) fn has_times(self) -> bool {
+        self != AxisUnit::EventOrder
+    }
+
+    /// Formats a recorded time.
+    pub(crate) fn format_instant(self, time: u64) -> String {
+        match self {
+            AxisUnit::Number { .. } => time.to_string(),
+            AxisUnit::Time | AxisUnit::EventOrder => figures::instant(time),
+        }
+    }
+
+    /// Formats the difference between two recorded times.
+    pub(crate) fn format_span(self, span: u64) -> String {
+        match self {
+            AxisUnit::Number { .. } => span.to_string(),
+            AxisUnit::Time | AxisUnit::EventOrder => figures::span(span),
+        }
     }
 
     /// Returns the axis coordinate of an operation's invocation.
     pub(crate) fn invocation_coordinate(self, line: &OperationLine) -> u64 {
         match self {
-            AxisUnit::Time => line.from_ns.unwrap_or(0),
+            AxisUnit::Time | AxisUnit::Number { .. } => line.from_ns.unwrap_or(0),
             AxisUnit::EventOrder => u64::from(line.call),
         }
     }
@@ -35,7 +92,7 @@ impl AxisUnit {
     /// indeterminate.
     pub(crate) fn completion_coordinate(self, line: &OperationLine) -> Option<u64> {
         match self {
-            AxisUnit::Time => line.to_ns,
+            AxisUnit::Time | AxisUnit::Number { .. } => line.to_ns,
             AxisUnit::EventOrder => line.ret.map(u64::from),
         }
     }

@@ -34,17 +34,17 @@ const BEST_COMPRESSION_BYTES: usize = 256 << 10;
 struct OperationColumns<'a> {
     /// Operation ids, delta-encoded.
     id: Vec<i64>,
-    /// Invocation times, delta-encoded. They are in microseconds, or are event positions if the
-    /// history has no timestamps.
+    /// Invocation times, delta-encoded. See [`to_timeline_units`].
     from: Vec<i64>,
     /// Durations in the same unit as `from`, or -1 for an indeterminate operation.
     took: Vec<i64>,
     process: Vec<u64>,
-    /// Indices into `functions`. `key` and `node` index `keys` and `nodes` in the same way, with 0
+    /// Indices into `functions`. `key`, `node` and `error` index their plurals in the same way, with 0
     /// for none.
     f: Vec<usize>,
     key: Vec<usize>,
     node: Vec<usize>,
+    error: Vec<usize>,
     /// One digit per operation: 0 for ok, 1 for failed, 2 for indeterminate.
     outcome: String,
     label: Vec<Cow<'a, str>>,
@@ -53,6 +53,7 @@ struct OperationColumns<'a> {
     functions: Vec<String>,
     keys: Vec<String>,
     nodes: Vec<String>,
+    errors: Vec<String>,
     /// The details of the last rows, which are executions of commands.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     executions: Vec<ExecutionDetails>,
@@ -85,6 +86,7 @@ fn build_columns<'a>(
     let mut columns = OperationColumns::default();
     let (mut functions, mut keys, mut nodes) =
         (StringInterner::new(None), StringInterner::new(Some("")), StringInterner::new(Some("")));
+    let mut errors = StringInterner::new(Some(""));
     let (mut id, mut from, mut line) = (DeltaEncoder(0), DeltaEncoder(0), DeltaEncoder(0));
     for operation in operations {
         let start = to_timeline_units(clock, clock.invocation_coordinate(operation));
@@ -99,6 +101,7 @@ fn build_columns<'a>(
         columns.f.push(functions.intern(&operation.f));
         columns.key.push(operation.key.as_deref().map_or(0, |key| keys.intern(key)));
         columns.node.push(operation.node.as_deref().map_or(0, |node| nodes.intern(node)));
+        columns.error.push(operation.error.as_deref().map_or(0, |error| errors.intern(error)));
         columns.outcome.push(outcome_digit(operation.outcome));
         columns.label.push(sanitise_label(&operation.label));
         columns.line.push(line.encode_delta(i64::from(operation.display_line())));
@@ -111,12 +114,14 @@ fn build_columns<'a>(
         columns.f.push(functions.intern(&execution.command));
         columns.key.push(0);
         columns.node.push(execution.node.as_deref().map_or(0, |node| nodes.intern(node)));
+        columns.error.push(0);
         columns.outcome.push(outcome_digit(execution.outcome));
         columns.label.push(sanitise_label(&execution.label));
         columns.line.push(line.encode_delta(0));
         columns.executions.push(execution.details.clone());
     }
     (columns.functions, columns.keys, columns.nodes) = (functions.names, keys.names, nodes.names);
+    columns.errors = errors.names;
     columns
 }
 
@@ -141,10 +146,11 @@ fn sanitise_label(text: &str) -> Cow<'_, str> {
 }
 
 /// Converts `time` to the unit of the interactive timeline. Nanoseconds become microseconds, which
-/// are precise enough. Event positions, which histories without timestamps use, are unchanged.
+/// are precise enough. Other units are kept.
 pub(crate) fn to_timeline_units(clock: AxisUnit, time: u64) -> i64 {
     let ticks = match clock {
         AxisUnit::Time => time / 1_000,
+        AxisUnit::Number { origin } => time.saturating_sub(origin),
         AxisUnit::EventOrder => time,
     };
     i64::try_from(ticks).unwrap_or(i64::MAX)
@@ -224,6 +230,7 @@ mod tests {
                 '1' => Outcome::Fail,
                 _ => Outcome::Info,
             },
+            error: optional(columns.error[row], &columns.errors),
             from_ns: Some(us(from[row])),
             to_ns: (columns.took[row] >= 0).then(|| us(from[row] + columns.took[row])),
             call: 0,
@@ -261,6 +268,7 @@ mod tests {
                     label: label.to_owned(),
                     node: (process > 0).then(|| format!("n{process}")),
                     outcome,
+                    error: (outcome != Outcome::Ok).then(|| format!("timeout {id}")),
                     from_ns: Some(from),
                     to_ns: to,
                     call: 0,

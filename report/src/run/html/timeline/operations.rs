@@ -75,8 +75,19 @@ impl Operations {
             .parse::<Model>()
             .ok()
             .filter(|_| results.guarantees.iter().any(is_decided));
-        Self::of(history, counterexample)
-            .with_orders(history, counterexample, &|wanted| wanted.with_model(model.as_ref()?))
+        Self::of(history, counterexample).in_nanoseconds().with_orders(
+            history,
+            counterexample,
+            &|wanted| wanted.with_model(model.as_ref()?),
+        )
+    }
+
+    /// States that the times are nanoseconds, as in every run, however short its operations are.
+    fn in_nanoseconds(self) -> Self {
+        Operations {
+            clock: if self.clock.has_times() { AxisUnit::Time } else { self.clock },
+            ..self
+        }
     }
 
     /// Adds the valid orders that `find` returns. If they are too large, they cover only the operations
@@ -115,15 +126,16 @@ impl Operations {
     /// of commands from `directory`, if there are any.
     #[must_use]
     pub fn with_messages(self, directory: &RunDir) -> Self {
-        let executions = match self.clock {
-            AxisUnit::Time => Executions::read(directory),
-            AxisUnit::EventOrder => Executions::default(),
+        let executions = if self.clock.has_times() {
+            Executions::read(directory)
+        } else {
+            Executions::default()
         };
         Operations {
             directory: Some(directory.clone()),
             executions: ExecutionBar::all(&executions, self.count as u32),
             omitted_executions: executions.omitted,
-            ..self
+            ..self.in_nanoseconds()
         }
     }
 
@@ -150,7 +162,7 @@ impl Operations {
         first_index: usize,
         all: impl Fn() -> All,
     ) -> Self {
-        let is_timed = all().all(|times| times.has_timestamps());
+        let clock = AxisUnit::of_history(all());
         Operations {
             lines,
             first_index,
@@ -159,8 +171,8 @@ impl Operations {
             omitted_executions: 0,
             orders: String::new(),
             count: all().len(),
-            clock: if is_timed { AxisUnit::Time } else { AxisUnit::EventOrder },
-            buckets: is_timed.then(|| TimeBuckets::of(all)).flatten(),
+            clock,
+            buckets: clock.has_times().then(|| TimeBuckets::of(all)).flatten(),
         }
     }
 
@@ -184,10 +196,10 @@ impl Operations {
         self.clock
     }
 
-    /// Returns the latencies and rates of all operations, or `None` if timestamps are missing or
+    /// Returns the latencies and rates of all operations, or `None` if the times have no unit or
     /// there are too few operations.
     pub(crate) fn buckets(&self) -> Option<&TimeBuckets> {
-        self.buckets.as_ref()
+        self.buckets.as_ref().filter(|_| self.clock == AxisUnit::Time)
     }
 }
 
@@ -214,7 +226,7 @@ impl OperationTimes {
         OperationTimes { outcome, from: operation.call_time(), to }
     }
 
-    fn has_timestamps(self) -> bool {
+    pub(super) fn has_timestamps(self) -> bool {
         self.from.is_some() && (self.to.is_some() || self.outcome == Outcome::Info)
     }
 }

@@ -16,17 +16,23 @@ use super::axis_unit::AxisUnit;
 use super::encode::to_timeline_units;
 use super::executions::ExecutionBar;
 use crate::document::escape::replace_unsafe_chars;
+use crate::document::wording::faults::{fault_label, fault_name};
 use crate::run::html::Page;
 use crate::run::html::counterexample::displayed_operations::DisplayedOperation;
 use crate::run::html::plots::fault_bands::pattern_index;
 
 /// Metadata for the report's JavaScript, embedded as the `#report` JSON block. Times are in
-/// microseconds, or are event positions if the history has no timestamps.
+/// the unit of the operations.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ScriptData {
-    /// Whether times are in microseconds. If `false`, they are positions in the order of events.
+    /// Whether times are in microseconds.
     timed: bool,
+    /// If they are recorded numbers without a unit, the number from which they count. Otherwise they are
+    /// positions in the order of events. It is text, because a number in JavaScript has only 53 bits.
+    origin: Option<String>,
+    /// The time of a violation that has no counterexample.
+    moment: Option<i64>,
     /// Name of the history file.
     file: String,
     /// Client names by process, if the history records them.
@@ -35,7 +41,7 @@ pub(crate) struct ScriptData {
     stride: u16,
     /// Lowest process number used for final reads.
     final_readers: u64,
-    /// The operation that cannot be linearized, or else the first execution that showed a violation.
+    /// The marked operation of the counterexample, or else the first execution that showed a violation.
     culprit: Option<u32>,
     /// The operations of the counterexample, each with its caption.
     shown: BTreeMap<u32, &'static str>,
@@ -50,10 +56,11 @@ pub(crate) struct ScriptData {
 #[derive(Debug, Serialize)]
 struct FaultData {
     id: u64,
+    /// The kind in a schedule, such as `cut`, and on the page, such as `partition`.
     kind: String,
+    name: String,
     pattern: usize,
     words: String,
-    done: String,
     observed: String,
     took_effect: bool,
     from: i64,
@@ -85,13 +92,13 @@ impl ScriptData {
         let fault = |fault: &FaultSpan| FaultData {
             id: fault.id,
             kind: replace_unsafe_chars(fault.kind.as_str()),
+            name: replace_unsafe_chars(fault_name(fault)),
             pattern: pattern_index(&fault.kind),
-            words: replace_unsafe_chars(&fault.sentence),
-            done: replace_unsafe_chars(&fault.done_text()),
+            words: replace_unsafe_chars(&fault_label(fault)),
             observed: replace_unsafe_chars(&fault.observed),
             took_effect: fault.took_effect,
-            from: to_timeline_units(AxisUnit::Time, fault.from_ns),
-            to: fault.to_ns.map(|to| to_timeline_units(AxisUnit::Time, to)),
+            from: to_timeline_units(clock, fault.from_ns),
+            to: fault.to_ns.map(|to| to_timeline_units(clock, to)),
             nodes: affected_nodes(fault, &nodes)
                 .into_iter()
                 .map(|(node, condition, words)| {
@@ -100,30 +107,33 @@ impl ScriptData {
                 .collect(),
         };
         let leader = |leader: &LeaderChange| LeaderData {
-            at: to_timeline_units(AxisUnit::Time, leader.time_ns),
+            at: to_timeline_units(clock, leader.time_ns),
             node: replace_unsafe_chars(&leader.node),
             term: leader.term,
         };
-        let timed = clock == AxisUnit::Time;
+        let timed = clock.has_times();
         let end = operations.iter().filter_map(|line| line.to_ns).max().unwrap_or(0);
         let offsets = |node: &String| {
             let readings = offsets(&coverage.faults, node, end).into_iter();
-            let readings =
-                readings.map(|(at, off)| (to_timeline_units(AxisUnit::Time, at), off / 1_000));
+            let readings = readings.map(|(at, off)| (to_timeline_units(clock, at), off / 1_000));
             (replace_unsafe_chars(node), readings.collect::<Vec<_>>())
         };
         let lanes = executions.iter().map(|execution| (execution.process(), execution.lane_name()));
         let first_failure = executions.iter().find(|execution| execution.is_culprit);
-        let culprit =
-            page.counterexample.map(|counterexample| counterexample.explanation.operation.0);
+        let culprit = shown.iter().find(|shown| shown.culprit).map(|shown| shown.line.id.0);
         ScriptData {
-            timed,
+            timed: clock == AxisUnit::Time,
+            origin: match clock {
+                AxisUnit::Number { origin } => Some(origin.to_string()),
+                AxisUnit::Time | AxisUnit::EventOrder => None,
+            },
+            moment: page.violation_time().filter(|_| timed).map(|at| to_timeline_units(clock, at)),
             file: page.run.map_or(page.name.clone(), Results::history_name),
             clients: operations.iter().filter_map(name).chain(lanes).collect(),
             stride: page.stride,
             final_readers: FINAL_READERS,
             culprit: culprit.or(first_failure.map(|execution| execution.id)),
-            shown: shown.iter().map(|shown| (shown.line.id.0, shown.caption())).collect(),
+            shown: shown.iter().map(|shown| (shown.line.id.0, shown.caption)).collect(),
             nodes: nodes.iter().filter(|_| timed).map(|node| replace_unsafe_chars(node)).collect(),
             // Faults have only timestamps, so they cannot be drawn if the axis shows event
             // positions.

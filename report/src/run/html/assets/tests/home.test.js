@@ -24,6 +24,9 @@ test("no violation is hidden behind other seeds of its column", () => {
 test("runs are found by words and sorted by what matters", () => {
   const runs = [run("a", "valid", 1, 20), run("b", "violation", 2, 3), run("c", "running", 3, 100)];
   assert.ok(matches(runs[1], ["violation", "raft"]) && !matches(runs[0], ["violation"]));
+  const cut = { ...run("20270110T120000Z-raft", "valid", 1, 7), faults: "cut", why: "no unknown outcome" };
+  assert.ok(matches(cut, ["partition", "seed:7", "20270110"]) && matches(runs[1], ["violations"]));
+  for (const word of ["20", "seed:70", "unknown"]) assert.ok(!matches(cut, [word]), word);
   const names = (column, down) => sorted(runs, column, down).map((it) => it.run).join("");
   assert.deepEqual([names("state", false), names("seed", false), names("at", true)], ["cba", "bac", "cba"]);
 });

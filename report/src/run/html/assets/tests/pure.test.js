@@ -25,6 +25,8 @@ const COLUMNS = {
   f: [0, 1, 2, 1],
   key: [1, 1, 2, 0],
   node: [1, 2, 2, 1],
+  error: [0, 1, 2, 0],
+  errors: ["", "timeout", "mismatch: the value was 367"],
   outcome: "0210",
   label: ["write 1", "read", "cas 1 -> 2", "read -> </script>"],
   line: [1, 1, 2, 2],
@@ -33,13 +35,16 @@ const COLUMNS = {
   nodes: ["", "n1", "n2"],
 };
 
-const world = (ops) => ({
+const world = (ops, report = REPORT) => ({
+  ...report,
   ops,
+  timed: true,
+  lanes: assignLanes(ops, report),
   outcomes: OUTCOMES,
   shown: new Map([[2, "newer"]]),
   faults: [
-    { id: 1, kind: "cut", from: 0, to: 1200 },
-    { id: 2, kind: "kill", from: 4500, to: null },
+    { id: 1, kind: "cut", name: "partition", from: 0, to: 1200 },
+    { id: 2, kind: "kill", name: "kill", from: 4500, to: null },
   ],
 });
 
@@ -63,7 +68,7 @@ test("operations are put in the order of invocation", () => {
 test("a client keeps its lane as it changes its process", () => {
   const ops = expand(COLUMNS);
   const lanes = assignLanes(ops, REPORT);
-  assert.deepEqual(lanes.names, ["client 0", "client 1", "final reads"]);
+  assert.deepEqual(lanes.names, ["process 0", "process 1+", "final readers"]);
   assert.deepEqual([...lanes.of], [0, 1, 1, 2]);
   assert.deepEqual(lanes.lists.map((list) => [...list]), [[0], [1, 2], [3]]);
   assert.deepEqual([...lanes.end], [3000, 4000, 5000, 10500]);
@@ -72,7 +77,7 @@ test("a client keeps its lane as it changes its process", () => {
 test("clients with names have lanes by these", () => {
   const ops = expand(COLUMNS);
   const lanes = assignLanes(ops, { ...REPORT, clients: { 1: "eve", 3: "eve" } });
-  assert.deepEqual(lanes.names, ["eve", "client 0", "final reads"]);
+  assert.deepEqual(lanes.names, ["eve", "process 0", "final readers"]);
   assert.deepEqual([...lanes.of], [1, 0, 0, 2]);
 });
 
@@ -110,6 +115,32 @@ test("filters", () => {
   assert.deepEqual(rows("->"), [2, 3]);
   assert.match(parseFilter("colour:red", world(ops)).error, /unknown field colour; expected one of key,/);
   assert.match(parseFilter("lat>soon", world(ops)).error, /lat>50ms/);
+});
+
+test("a filter accepts the words of the page, and names a word that it does not know", () => {
+  const ops = expand(COLUMNS);
+  const rows = (text, report) => [0, 1, 2, 3].filter(parseFilter(text, world(ops, report)).test);
+  for (const [text, expected] of Object.entries({
+    "type:failed": [2], "type:indeterminate": [1], indeterminate: [1], "during:partition": [0], partition: [0],
+    "process 3": [2], "process 1+": [1, 2], "final reader 2": [3], "key x2": [2], 'key:"x1"': [0, 1], n2: [1, 2],
+    "mismatch: the value was 367": [2], violation: [2], newer: [2],
+  })) assert.deepEqual(rows(text), expected, text);
+  assert.deepEqual(rows("p:bob", { ...REPORT, clients: { 1: "bob" } }), [1]);
+  for (const text of ["key:zz", "p:zz", "f:zz", "node:zz", "type:zz", "during:zz", "is:zz", "zz", "key:x1,zz", "!zz"]) {
+    assert.match(parseFilter(text, world(ops)).error, /zz/, text);
+  }
+});
+
+test("a node stops being drawn as the leader when it goes down", () => {
+  const faults = [{ took_effect: true, from: 70, to: 80, nodes: [["n3", "down", "killed"]] }];
+  const [node] = readNodes({ nodes: ["n3"], faults, leaders: [{ at: 60, node: "n3", term: 2 }] });
+  assert.deepEqual(node.leads, [{ from: 60, to: 70, term: 2 }]);
+});
+
+test("recorded numbers have no unit and keep every digit", () => {
+  assert.equal(instant(42, 0n), "42");
+  assert.equal(tickLabel(1, 1_700_000_000_000_000_000n, 1), "1700000000000000001");
+  assert.deepEqual([duration(15, 0n), duration(1, false)], ["15", "1 event"]);
 });
 
 test("the window stays within the run and zooms about the pointer", () => {
@@ -199,7 +230,7 @@ test("many clients share lanes, and those of the violation have their own", () =
     key: each(() => 0), node: each(() => 0), line: each(() => 1), label: each(() => "write"), outcome: "0".repeat(many),
   });
   const lanes = assignLanes(ops, { ...REPORT, stride: many, shown: { 150: "newer" } });
-  assert.equal(lanes.names[0], "client 150");
+  assert.equal(lanes.names[0], "process 150");
   assert.ok(lanes.names.length <= 20, `${lanes.names.length} lanes`);
   assert.equal(lanes.depth.reduce((sum, depth) => sum + depth, 0), many);
   const places = new Set(each((i) => `${lanes.of[i]}/${lanes.row[i]}`));
