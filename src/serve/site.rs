@@ -50,7 +50,9 @@ pub(crate) fn write(root: &Path, site: &Path) -> io::Result<usize> {
                 let copy = to.path().join(file.file_name().unwrap_or_default());
                 let mut contents = fs::read(file)?;
                 if *file == from.report() {
-                    let page = String::from_utf8_lossy(&contents).into_owned();
+                    // The nodes' logs are not exported, so their links become plain text.
+                    let page = String::from_utf8_lossy(&contents)
+                        .replace("<a href=\"nodes/", "<a title=\"nodes/");
                     contents = linked(page, root, Path::new(run), HOME_PAGE).into_bytes();
                 }
                 // An existing `index.html` shows that this directory is an earlier export, whose

@@ -63,7 +63,17 @@ pub(super) fn stage_of(directory: &Path) -> Stage {
     }
     let is_unfinished = match read_comparison(directory) {
         Some(Ok(SavedComparison::Logged(logged))) => {
-            (logged.lines().len() as u64) < logged.planned()
+            let planned_in = |log: &PathBuf| {
+                let plan = Loaded::plan_in(log).ok()?;
+                Some(
+                    Loaded::begun_shards(log)
+                        .into_iter()
+                        .map(|shard| plan.runs_in(shard))
+                        .sum::<u64>(),
+                )
+            };
+            (logged.lines().len() as u64)
+                < logged.planned().min(logs.iter().filter_map(planned_in).sum())
         }
         Some(_) => false,
         None => logs.iter().any(|log| Loaded::has_unfinished_shard(log)),

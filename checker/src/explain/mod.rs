@@ -175,6 +175,10 @@ pub(crate) fn explain<S: Specification>(
         ),
     };
     let omits_observed_updates = is_simplified(&smallest, &calls);
+    let count_updates = |calls: &[Call<S::Operation>]| {
+        calls.iter().filter(|call| !specification.is_read(&call.operation)).count()
+    };
+    let omits_updates = count_updates(&smallest.calls) < count_updates(&calls);
     let finding = finding
         .or_else(|| {
             (smallest.truncated_at > 0).then_some(())?;
@@ -226,10 +230,7 @@ pub(crate) fn explain<S: Specification>(
         also_violated: also_violated.iter().copied().map(key_name).collect(),
         sentence: String::new(),
     };
-    let has_only_overwrites = calls.iter().all(|Call { operation, .. }| {
-        specification.is_read(operation) || specification.overwrites(operation)
-    });
-    let caveats = Caveats { has_unlisted_states, omits_observed_updates, has_only_overwrites };
+    let caveats = Caveats { has_unlisted_states, omits_observed_updates, omits_updates };
     explanation.sentence = match &shortage {
         Some(shortage) => sentence::of_count(&explanation, shortage, history),
         None => sentence::sentence(&explanation, caveats),

@@ -14,8 +14,8 @@ pub(super) struct Caveats {
     pub(super) has_unlisted_states: bool,
     /// Whether the counterexample lacks updates that explain parts of its results.
     pub(super) omits_observed_updates: bool,
-    /// Whether each update replaces the whole state, so that a state is the value of one update.
-    pub(super) has_only_overwrites: bool,
+    /// Whether the counterexample lacks any update, so that it may not show the valid results.
+    pub(super) omits_updates: bool,
 }
 
 /// Describes the operation that cannot be linearized, why its result is impossible, and which
@@ -24,13 +24,14 @@ pub(super) fn sentence(explanation: &Explanation, caveats: Caveats) -> String {
     let formatter = SentenceBuilder { explanation };
     let mut sentence = formatter.describe_violation();
     let Explanation { states, legal, .. } = explanation;
-    let is_shown = |state: &&String| !caveats.has_only_overwrites || formatter.shows_state(state);
-    let shown: Vec<String> = states.iter().filter(is_shown).cloned().collect();
-    if shown.len() == states.len() {
+    if !caveats.omits_updates || states.iter().all(|state| formatter.shows_value(state)) {
         sentence +=
             &formatter.describe_expected_results(states, legal, caveats.has_unlisted_states);
-    } else if legal == states {
-        sentence += &formatter.describe_expected_results(&shown, &shown, true);
+    } else {
+        let shown: Vec<String> =
+            legal.iter().filter(|it| formatter.shows_value(it)).cloned().collect();
+        let is_partial = caveats.has_unlisted_states || shown.len() < legal.len();
+        sentence += &formatter.describe_expected_results(&shown, &shown, is_partial);
     }
     if caveats.omits_observed_updates && explanation.minimal.len() > 1 {
         sentence += " The counterexample omits other updates that its operations observed, because \
@@ -256,17 +257,19 @@ impl SentenceBuilder<'_> {
         )
     }
 
-    /// Returns whether a reader finds `state` in the counterexample: after one of its steps, or as the
-    /// value that one of its operations writes. Without steps, that is unknown and assumed.
-    fn shows_state(&self, state: &str) -> bool {
+    /// Returns whether a reader finds `value` in the counterexample: as the state after one of its steps,
+    /// or as what one of its operations writes or returns. Without steps, that is unknown and assumed.
+    fn shows_value(&self, value: &str) -> bool {
         let Explanation { order, operations, .. } = self.explanation;
-        let writes = |record: &OperationRecord| match &*record.f {
-            "cas" => record.input.ends_with(&format!(" {state}]")),
-            _ => abbreviate_value(&record.input) == state,
+        let has_value = |record: &OperationRecord| match &*record.f {
+            "cas" => record.input.ends_with(&format!(" {value}]")),
+            _ => {
+                [&record.input, &record.output].into_iter().any(|it| abbreviate_value(it) == value)
+            }
         };
         order.is_empty()
-            || order.iter().any(|step| step.state == state)
-            || operations.iter().any(writes)
+            || order.iter().any(|step| step.state == value)
+            || operations.iter().any(has_value)
     }
 
     /// Returns a sentence that lists the `states` or the `legal` results, preceded by a space. Empty if

@@ -109,6 +109,8 @@ pub struct History {
     pub(crate) numbers_records: bool,
     /// The fields of the file that were not read.
     pub(crate) unused: UnusedFields,
+    /// The time in the file from which the history's times count.
+    pub(crate) time_origin: i128,
     /// What the reader made of the records.
     pub(crate) reading: Reading,
     /// Positions of the [flagged](Operation::is_flagged) invocations and of the completions that
@@ -210,6 +212,11 @@ impl OperationColumns {
 
 #[doc(hidden)]
 impl History {
+    /// Returns the time in the file from which the operations' times count.
+    pub fn time_origin(&self) -> i128 {
+        self.time_origin
+    }
+
     /// Returns the number of operations.
     pub fn len(&self) -> usize {
         self.columns.process.len()

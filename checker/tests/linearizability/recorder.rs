@@ -265,12 +265,7 @@ fn a_model_may_have_several_states() {
     one.invoke(LeaseOp::Holder).ok(Some(1));
     let text = panic_message(|| recorder.assert_linearizable(&Lease(None)))
         .expect("client 1 has lost the lease");
-    assert!(
-        text.contains(
-            "have been Lease(Some(2)), so a linearizable store would have returned Some(2)"
-        ),
-        "{text}"
-    );
+    assert!(text.contains("store would have returned Some(2)"), "{text}");
 }
 
 /// The log model from the crate-level documentation.

@@ -29,6 +29,7 @@ const TABLE_WIDTH: usize = 80;
 
 /// The heading that forms one phrase with its column's.
 const TIME_TO: &str = "time to";
+const LAG: &str = "replication lag";
 
 /// Columns of the table under a shared heading.
 struct Group {
@@ -85,7 +86,7 @@ fn table_parts(comparison: &Comparison) -> Vec<Vec<Group>> {
             Figure::lag("faults", |probe| probe.worst_lag_in_faults),
         ];
         let agreement = Group::of_figures(TIME_TO, [Figure::time_to_agree("agree")]);
-        parts.push(vec![Group::of_figures("replication lag", lags), agreement]);
+        parts.push(vec![Group::of_figures(LAG, lags), agreement]);
     }
     parts
 }
@@ -151,7 +152,15 @@ pub(super) fn whole_table(comparison: &Comparison) -> Block {
     for Group { heading, columns } in parts.iter().flatten() {
         let separator = if *heading == TIME_TO { " " } else { ": " };
         for column in columns {
-            headings.push(Column::new(format!("{heading}{separator}{}", column.label())));
+            // A terminal has room only for short labels.
+            let label = match (*heading, column.label()) {
+                (_, "major") => "majority side",
+                (_, "minor") => "minority side",
+                (LAG, "worst") => "worst without faults",
+                (LAG, "faults") => "worst during faults",
+                (_, label) => label,
+            };
+            headings.push(Column::new(format!("{heading}{separator}{label}")));
         }
     }
     let mut table = Table::new(headings).with_class("answers").stacking();

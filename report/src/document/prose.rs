@@ -5,7 +5,7 @@ use maud::{Html, html};
 use super::terms::term_link;
 
 /// The words of verdicts and diagnoses that a newcomer may not know. The glossary defines each.
-const JARGON: [&str; 11] = [
+const JARGON: [&str; 14] = [
     "linearizable",
     "cas",
     "term",
@@ -17,6 +17,9 @@ const JARGON: [&str; 11] = [
     "tombstone",
     "siblings",
     "final reader",
+    "final read",
+    "invariant",
+    "minimised",
 ];
 
 /// Writes `text`, with what is between each pair of backticks as code.

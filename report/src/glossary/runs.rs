@@ -192,7 +192,7 @@ pub(super) const TOPICS: &[Topic] = topics! {
         "Deterministic simulation testing: the store's protocol code runs in one process against a \
          simulated network, disks and clocks, in virtual time. The same seed always produces the \
          same run."
-    "shrink, shrinking":
+    "shrink, shrinking, minimised":
         "Reducing a failing simulated run to a smaller scenario, with fewer operations and faults, \
          that still shows the violation. A live run is reduced to a shorter fault schedule."
     "campaign":

@@ -118,10 +118,17 @@ impl Entry {
             self.state.as_str()
         );
         let line = line.to_lowercase();
-        let text = words.join(" ").to_lowercase().replace("seed ", "seed:");
-        text.split_whitespace().all(|word| {
+        let is_seed =
+            |index: usize| words[index].eq_ignore_ascii_case("seed") && index + 1 < words.len();
+        (0..words.len()).filter(|index| !is_seed(*index)).all(|index| {
+            let word = &*words[index].to_lowercase();
             let state = State::ALL.into_iter().find(|it| it.as_str() == word.trim_end_matches('s'));
-            match (state, word.strip_prefix("seed:")) {
+            let wanted_seed = if index > 0 && is_seed(index - 1) {
+                Some(word)
+            } else {
+                word.strip_prefix("seed ")
+            };
+            match (state, wanted_seed) {
                 (Some(state), _) => state == self.state,
                 (_, Some(number)) => number == seed.to_string(),
                 // A longer number may be the date in a run's name.
@@ -333,5 +340,6 @@ mod tests {
             |words: &str| one.matches(&words.split(' ').map(str::to_owned).collect::<Vec<_>>());
         assert!(has("Violation raft 7") && has("violations partition seed 7") && has("cut"));
         assert!(!has("valid") && !has("paxos") && !has("seed 1") && !has("40"));
+        assert!(one.matches(&["seed 7".into()]) && !one.matches(&["raft register".into()]));
     }
 }

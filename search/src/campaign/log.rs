@@ -268,12 +268,17 @@ impl Loaded {
             .any(is_locked)
     }
 
+    /// Returns the shards that have a log in `directory`.
+    pub fn begun_shards(directory: &Path) -> Vec<Shard> {
+        let names = file_names(directory).unwrap_or_default();
+        names.iter().filter_map(|name| shard_from_file_name(name, "runs", ".jsonl")).collect()
+    }
+
     /// Returns whether a shard of the campaign in `directory` has begun, but has not come to its end.
     pub fn has_unfinished_shard(directory: &Path) -> bool {
-        let names = file_names(directory).unwrap_or_default();
-        let mut begun =
-            names.iter().filter_map(|name| shard_from_file_name(name, "runs", ".jsonl"));
-        begun.any(|shard| !summary_path(directory, shard).is_file())
+        Self::begun_shards(directory)
+            .into_iter()
+            .any(|shard| !summary_path(directory, shard).is_file())
     }
 
     /// Reads only the plan of the campaign in `directory`.

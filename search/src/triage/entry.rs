@@ -249,14 +249,20 @@ mod tests {
 
     #[test]
     fn a_title_names_what_clients_saw_and_the_faults_of_the_minimised_run() {
-        for (seen, needs, expected) in [
-            (&[][..], None, "valid messages (invariant)"),
-            (&["stale"], None, "stale read (not linearizable)"),
-            (&["stale"], Some("pause"), "stale read (not linearizable) after pause"),
+        for (seen, needs, other_faults, expected) in [
+            (&[][..], None, "partition", "valid messages (invariant)"),
+            (&["stale"], None, "partition", "stale read (not linearizable)"),
+            (&["stale"], Some("pause"), "partition", "stale read (not linearizable)"),
+            (
+                &["stale"],
+                Some("pause"),
+                "partition pause",
+                "stale read (not linearizable) after pause",
+            ),
         ] {
             let lines = [
                 simulated(1, &["sense"], seen, "kill pause"),
-                simulated(2, &["sense"], &[], "partition"),
+                simulated(2, &["sense"], &[], other_faults),
             ];
             let needs = needs.map(kinds);
             let runs = [Run { needs: needs.as_ref(), ..lines[0].as_run() }, lines[1].as_run()];

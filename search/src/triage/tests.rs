@@ -195,7 +195,7 @@ fn two_crashes_in_one_run_are_two_findings_and_data_loss_ranks_first() {
     let found = groups(&lines);
     let titles = Vec::from_iter(found.iter().map(|it| it.identity.title(None)));
     let expected = [
-        "lost writes without faults: panic: index checksum is wrong",
+        "lost writes, even without faults: panic: index checksum is wrong",
         "crash without faults: panic: journal slot 7 overflow",
     ];
     assert_eq!((titles, &found[0].worst_runs), (expected.map(String::from).into(), &vec![1]));

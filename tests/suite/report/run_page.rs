@@ -109,16 +109,18 @@ fn links_lead_to_what_they_name_and_the_wheel_scrolls_past_the_timeline() {
 #[test]
 fn a_headline_offers_only_values_of_its_counterexample() {
     let dir = TestDir::new();
-    for (later, ending) in
-        [(&[][..], "would have returned 2."), (&[("write", "x", 3), ("read", "x", 3)], "")]
-    {
-        let operations =
-            [&[("write", "x", 1), ("write", "x", 2)], later, &[("read", "x", 1)]].concat();
-        dir.write("h.jsonl", sequential(10, &operations));
-        let checked: Value =
-            serde_json::from_str(&dir.rashomon(&["check", "h.jsonl", "--json"]).stdout).unwrap();
-        assert!(checked["why"].as_str().unwrap().ends_with(ending), "{checked}");
-    }
+    let check = |history: String| {
+        dir.write("h.jsonl", history);
+        let checked = dir.rashomon(&["check", "h.jsonl", "--json"]).stdout;
+        serde_json::from_str::<Value>(&checked).unwrap()["histories"][0]["why"].to_string()
+    };
+    let why = check(sequential(10, &[("write", "x", 1), ("write", "x", 2), ("read", "x", 1)]));
+    assert!(why.contains("would have returned 2."), "{why}");
+    let empty_read = r#"{"process":9,"f":"read","key":"x","output":[],"call":900,"return":910}"#;
+    let why =
+        check(sequential(10, &[("add", "x", 1), ("add", "x", 77), ("add", "x", 88)]) + empty_read);
+    assert!(why.contains("add 1") && !why.contains("77"), "{why}");
+
     run(&dir, "test --sim --bug stale-read --seed 20 --time-limit 10s", 1);
     let results: Value =
         serde_json::from_slice(&fs::read(dir.latest_run().join("results.json")).unwrap()).unwrap();
@@ -166,18 +168,31 @@ fn a_simulated_violation_is_short_legible_and_shows_what_the_nodes_did() {
 #[test]
 fn a_leader_that_is_elected_in_a_forgotten_term_is_recorded() {
     let dir = TestDir::new();
-    run(&dir, "test --sim --bug amnesia --nemesis kill --seed 2 --time-limit 10s", 1);
-    let history = fs::read_to_string(dir.latest_run().join("history.jsonl")).unwrap();
-    let (mut leader, mut elsewhere, mut most) = (Value::Null, 0, 0);
-    for event in history.lines().map(|line| serde_json::from_str::<Value>(line).unwrap()) {
-        if event["f"] == "leader" {
-            leader = event["value"]["node"].clone();
-        } else if event["type"] == "ok" && event["f"] == "write" {
-            elsewhere = if event["node"] == leader { 0 } else { elsewhere + 1 };
-            most = most.max(elsewhere);
+    let twice = "at 2s kill everyone for 500ms; at 5s kill everyone for 500ms";
+    for options in [
+        &["--nemesis", "kill", "--seed", "2"][..],
+        &["--nodes", "3", "--rate", "100", "--seed", "3", "--schedule", twice],
+    ] {
+        dir.rashomon(
+            &[&["test", "--sim", "--bug", "amnesia", "--time-limit", "10s"], options].concat(),
+        );
+        let history = fs::read_to_string(dir.latest_run().join("history.jsonl")).unwrap();
+        let (mut leader, mut elsewhere, mut most) = (Value::Null, 0, 0);
+        for event in history.lines().map(|line| serde_json::from_str::<Value>(line).unwrap()) {
+            if event["f"] == "leader" {
+                leader = event["value"]["node"].clone();
+            } else if options.contains(&twice) && event["f"] == "kill" {
+                leader = Value::Null;
+            } else if event["type"] == "ok" && event["f"] == "write" {
+                elsewhere = if event["node"] == leader { 0 } else { elsewhere + 1 };
+                most = most.max(elsewhere);
+            }
         }
+        assert!(
+            most < 30,
+            "{options:?}: {most} writes in a row were not acknowledged by the leader"
+        );
     }
-    assert!(most < 30, "another node than the leader acknowledged {most} writes in a row");
 }
 
 #[test]

@@ -31,8 +31,8 @@ fn a_running_command_shows_its_progress_and_a_killed_one_says_that_it_stopped() 
     let Some(mut browser) = start_browser() else { return };
     for command in [
         "campaign --sim --store single --time-limit 3s --rate 30 --jobs 1 --seeds 1..999999 --out runs/c",
-        "hunt --sim --store single --time-budget 100h --jobs 1 --out runs/c",
-        "compare single --sim --time-limit 3s --rate 30 --jobs 1 --seeds 1..1000 --out runs",
+        "hunt --sim --store single --time-budget 100h --out runs/c",
+        "compare single --sim --time-limit 3s --rate 30 --seeds 1..1000 --out runs",
     ] {
         let dir = TestDir::new();
         fs::create_dir(dir.path().join("runs")).unwrap();
@@ -71,7 +71,7 @@ fn totals_match_their_lists_and_every_page_leads_back() {
     }
     let (_server, port, token) = Server::start(&dir);
     browser.visit(port, &format!("{token}/#100%"));
-    wait_for_text(&mut browser, ".said", "Nothing here has “100%”");
+    wait_for_text(&mut browser, ".said", "No row has “100%”");
     let listed = "document.querySelectorAll('a.campaign, .rows tbody tr:not(.gap)').length";
     assert_eq!(browser.text("#tally .violation"), "2 violations");
     browser.click("#tally .violation", 0.5);
@@ -118,4 +118,17 @@ fn a_title_names_only_faults_that_every_run_had() {
             assert!(finding["faults"].as_array().unwrap().contains(&fault.into()), "{finding}");
         }
     }
+}
+
+#[test]
+fn a_shard_that_has_ended_is_not_interrupted() {
+    let dir = TestDir::new();
+    for line in ["compare single --sim --out runs", "campaign --sim --store single --out runs/c"] {
+        let run = dir.rashomon(&words(&format!(
+            "{line} --time-limit 3s --rate 30 --seeds 1..2 --shard 1/2"
+        )));
+        assert!(matches!(run.code(), Some(0 | 3)), "{}", run.full_output());
+    }
+    let listed = dir.rashomon(&["runs"]).stdout;
+    assert!(listed.contains("comparison") && !listed.contains("INTERRUPTED"), "{listed}");
 }

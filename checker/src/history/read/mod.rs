@@ -167,6 +167,7 @@ pub(crate) fn load_interpreted(
         false => LoadError::History { file: name.to_owned(), error },
     })?;
     history.name_clients(assembled.clients);
+    history.time_origin = assembled.origin;
     (history.unused, history.numbers_records) = (assembled.unused, assembled.numbers_records);
     history.file_warnings.splice(..0, [assembled.damage, assembled.notes].concat());
     history.first_skipped = assembled.first_skipped;

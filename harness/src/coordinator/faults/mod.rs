@@ -68,7 +68,7 @@ pub(super) struct FaultScheduler {
     lost: BTreeSet<Node>,
     /// The latest leader that was recorded.
     last_leader: Option<Leader>,
-    /// The leaders that the history names, in order.
+    /// The leaders that the history names and that may still lead, in order.
     recorded_leaders: Vec<Leader>,
     /// Steps waiting for the next leader change, each with its delay in nanoseconds.
     awaiting_leader: Vec<(usize, u64)>,
@@ -439,6 +439,10 @@ impl FaultScheduler {
             out.record(fault_log::took_effect(fault.id));
         }
         self.cluster.leader = leader.map(|leader| leader.node);
+        // A simulated node is reported only while it leads, so after a crash it must be elected again.
+        if !self.is_live && self.cluster.nodes.len() > 1 {
+            self.recorded_leaders.retain(|known| !self.cluster.down.contains(&known.node));
+        }
         let Some(leader) = leader else { return };
         // A lower term belongs to a former leader. A system without terms always reports the same
         // one, so another node in the same term is a change. In the simulator, that can only be a

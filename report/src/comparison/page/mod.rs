@@ -150,7 +150,7 @@ fn example_blocks(example: &Example) -> [Block; 3] {
 }
 
 fn runs_section(comparison: &Comparison, place: &Path) -> Block {
-    let mut table = Table::new(["Run", "Verdict", "Reason"].map(Column::new));
+    let mut table = Table::new(["Run", "Verdict", "Reason"].map(Column::new)).with_class("runs");
     for store in &comparison.standings {
         let is_listed =
             |run: &RunLine| run.directory.is_some() || run.verdict != VerdictKind::Valid;

@@ -88,13 +88,24 @@ fn anomaly_cell(store: &StoreSummary, kind: AnomalyKind, column: usize) -> Cell 
     };
     let found = &store.anomalies[row];
     let times = count(found.count as usize) + &format_count_range(found);
+    // The share of stale reads comes from the main runs alone.
+    let has_two_counts =
+        kind == AnomalyKind::StaleRead && store.age.is_measured() && store.age.stale != found.count;
+    let in_main_runs = has_two_counts.then(|| {
+        Text::line_break()
+            + Text::small(format!("{} in the main runs", count(store.age.stale as usize)))
+    });
     let is_incomplete =
         store.uncounted.iter().any(|entry| entry.kind.is_none_or(|other| other == kind));
     match found {
         AnomalyCount { count: 0, .. } if is_incomplete => Cell::classed("unsure", "not tested"),
         AnomalyCount { count: 0, .. } => Cell::classed("held", "none"),
         AnomalyCount { example: None, .. } => Cell::classed("broken", times),
-        _ => Cell::classed("broken", Text::link_to_section(&anomaly_id(column, row), times)),
+        _ => Cell::classed(
+            "broken",
+            Text::link_to_section(&anomaly_id(column, row), times)
+                + in_main_runs.unwrap_or_default(),
+        ),
     }
 }
 
@@ -102,18 +113,19 @@ pub(super) fn guarantees(stores: &[StoreSummary]) -> Block {
     let all = stores.first().map_or(0, |store| store.ladder.0.len());
     let differing = differing_guarantees(stores);
     let identical: Vec<usize> = (0..all).filter(|row| !differing.contains(row)).collect();
-    let mut blocks = vec![match differing.is_empty() {
+    let mut blocks = vec![Block::note(
+        "● marks a guarantee that the store claims. Only those decide the verdict.",
+    )];
+    blocks.push(match differing.is_empty() {
         true => Block::paragraph("Every guarantee has the same result in all stores."),
         false => guarantee_table(stores, &differing),
-    }];
+    });
     if !identical.is_empty() {
         let others = many(identical.len(), "guarantee");
         let summary = format!("{others} with the same result in all stores");
         blocks.push(Block::fold(summary, [guarantee_table(stores, &identical)]));
     }
-    let mut note = Text::strong("●")
-        + " The store claims this guarantee, so the test fails if it does not hold. Other \
-           guarantees are shown for information. Links lead to a minimal counterexample.";
+    let mut note = Text::from("Links lead to a minimal counterexample.");
     if stores.iter().any(|store| store.runs.len() as u64 >= MIN_RUNS_FOR_RATE) {
         note += " The anomaly rate is a 95 % confidence interval for the share of runs with a \
                  counterexample.";

@@ -30,9 +30,9 @@ use maud::{Html, html};
 use rashomon_checker::VerdictKind;
 use rashomon_checker::internal::verdict::check::self_checked::SELF_CHECKED;
 use rashomon_checker::internal::verdict::counterexample::Counterexample;
-use rashomon_checker::internal::verdict::finding::Finding;
-use rashomon_checker::internal::verdict::finding::Findings;
+use rashomon_checker::internal::verdict::finding::{Finding, FindingKind, Findings};
 use rashomon_checker::internal::verdict::guarantees::{self, LINEARIZABLE, Row};
+use rashomon_harness::internal::judge::signature::Signature;
 use rashomon_harness::internal::operation::statistics::FunctionSummary;
 use rashomon_harness::internal::results::cause::Cause;
 use rashomon_harness::internal::results::statistics::Coverage;
@@ -91,7 +91,8 @@ impl<'a> Page<'a> {
     /// Creates the page for a run.
     pub(crate) fn of(results: &'a Results) -> Self {
         let plan = &results.plan;
-        let bug = plan.bug.as_ref().map_or(String::new(), |bug| format!(" with bug {bug}"));
+        let bug =
+            plan.bug.as_ref().map_or(String::new(), |bug| format!(" with the planted bug {bug}"));
         let has_commands = plan.workload.commands().is_some() || plan.workload.is_self_checked();
         let clients =
             if has_commands { String::new() } else { format!(" · {} clients", plan.concurrency) };
@@ -244,6 +245,11 @@ fn header(page: &Page<'_>) -> Frame {
     let cause = match (guarantees::first_violated(page.guarantees), page.counterexample) {
         (Some(row), _) if row.guarantee != LINEARIZABLE => Some((&*row.guarantee, true)),
         (_, Some(finding)) => Some((finding.explanation.cause.as_str(), false)),
+        _ if page.verdict == VerdictKind::Violation => page.findings.decisive().map(|finding| {
+            let invariant =
+                finding.name.as_deref().filter(|_| finding.kind == FindingKind::Invariant);
+            (invariant.map_or(finding.kind.as_str(), Signature::invariant_label), false)
+        }),
         _ => None,
     };
     let verdict = page.verdict.as_str();

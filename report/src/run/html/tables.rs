@@ -99,7 +99,10 @@ pub(crate) fn render_findings(page: &Page<'_>, shown_elsewhere: &[String]) -> Ht
     let mut findings: Vec<Finding> = page.other_findings().cloned().collect();
     findings
         .retain(|finding| finding.name.as_ref().is_none_or(|name| !shown_elsewhere.contains(name)));
-    if findings.iter().all(|it| it.message == page.why && it.details.is_empty()) {
+    let causes = || page.cause.iter().flat_map(|cause| &cause.because);
+    let is_said =
+        |message: &str| message == page.why || causes().any(|it| it.text.contains(message));
+    if findings.iter().all(|it| is_said(&it.message) && it.details.is_empty() && !it.waived) {
         return Html::default();
     }
     let mut blocks = Vec::new();

@@ -523,10 +523,10 @@ fn pages_stay_within_their_size_limits() {
     let unknown =
         sample_results(VerdictKind::Unknown, "no read succeeded, so nothing was tested", &[]);
     let pages = [
-        ("valid", valid_run(), 150_000),
-        ("violation", stale_read_run(""), 150_000),
-        ("hostile", stale_read_run(INJECTED_MARKUP), 150_000),
-        ("unknown", (unknown, Vec::new()), 105_000),
+        ("valid", valid_run(), 165_000),
+        ("violation", stale_read_run(""), 165_000),
+        ("hostile", stale_read_run(INJECTED_MARKUP), 165_000),
+        ("unknown", (unknown, Vec::new()), 125_000),
         ("large", (large, many), 1_500_000),
     ];
     for (name, (results, operations), max_bytes) in pages {

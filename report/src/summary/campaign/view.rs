@@ -107,10 +107,13 @@ fn kind_entry(kind: &Kind, identified: Option<&Identified>, place: &Path) -> Ent
             count((kind.violations - with_symptom) as usize)
         );
     }
-    let rate = kind.rate.map(|rate| {
-        format!("{} of all such runs fail, with 95 % confidence", format_interval(rate))
+    let share = kind.rate.map(|rate| {
+        format!(
+            "with 95 % confidence, {} of seeds have this kind of violation",
+            format_interval(rate)
+        )
     });
-    facts.push(Fact::lines("rate", rate).into_detail());
+    facts.push(Fact::lines("frequency", share).into_detail());
     Entry {
         trend: kind.trend,
         run,

@@ -154,8 +154,8 @@ impl Performance {
                 Block::Figure(html! { div.strips { @for figure in figures { (figure) } } }),
                 Block::note(
                     "Each mark is a run, with the first at the top: ● valid, ■ violation, ○ no verdict. \
-                     Select one to open it. Availability is the share of the workload's time outside \
-                     outages, in which no operation succeeded for half a second or more. \
+                     Select one to open it. Availability is the share of the workload's time without \
+                     an outage: half a second or more in which no operation succeeded. \
                      Latency is that of successful operations.",
                 ),
             ];

@@ -101,7 +101,7 @@ fn faults_are_summed_by_store_and_those_never_tested_are_named() {
     let page = page(&plan, &lines);
     let (_, faults) = page.split_once("id=\"faults\"").unwrap();
     let (raft, paxos) = faults.split_once("<h3>paxos</h3>").unwrap();
-    assert!(raft.contains("<b>kill</b> <span>6 of 9</span>"), "{raft}");
+    assert!(raft.contains(">kill</a></b> <span>6 of 9</span>"), "{raft}");
     assert!(raft.contains("partition (never took effect); clock (not injected)."), "{raft}");
     assert!(paxos.contains("; clock-jump (took effect only in runs without a verdict)."));
     assert!(page.contains("<a href=\"#faults\"><b>13</b></a>"));

@@ -226,8 +226,8 @@ fn the_plot_counts_findings_in_order_of_time() {
     assert_eq!(
         between(&page_of(full()), "<a href=\"#finding-", "</a>")[2..],
         [
-            r#"2"><circle cx="3.33%" cy="75.0" r="4"/><title>2. panic, after 20s</title>"#,
-            r#"1"><circle cx="50.00%" cy="0.0" r="4"/><title>1. lost writes, after 5m 00s</title>"#,
+            r#"2"><circle cx="3.33%" cy="75.0" r="4"></circle><title>2. panic, after 20s</title>"#,
+            r#"1"><circle cx="50.00%" cy="0.0" r="4"></circle><title>1. lost writes, after 5m 00s</title>"#,
         ]
     );
 }

@@ -39,7 +39,9 @@ impl AdoptedConfigurations {
                 return Ok(());
             }
             let what = format!(
-                "{node} adopts a configuration of epoch {epoch}, but that epoch already has a different one"
+                "{node} adopts {} for epoch {epoch}, but that epoch already has {}",
+                describe(configuration),
+                describe(known)
             );
             return Err(InvariantViolation::new("one configuration", what));
         }
@@ -79,6 +81,15 @@ fn quorums_intersect(promising: &Members, accepting: &Configuration) -> bool {
     let max_avoided =
         (0..=both.min(spare).min(spare_next)).map(max_avoided).max().unwrap_or_default();
     max_avoided + count(false, false) < promising.prepare
+}
+
+/// Names the members of `configuration`, and those to which it is changing.
+fn describe(configuration: &Configuration) -> String {
+    let members = [&configuration.members].into_iter().chain(&configuration.next).map(|members| {
+        let nodes: Vec<String> = members.nodes.keys().map(NodeId::to_string).collect();
+        format!("{} (quorums of {} and {})", nodes.join(", "), members.prepare, members.accept)
+    });
+    members.collect::<Vec<_>>().join(" changing to ")
 }
 
 #[cfg(test)]

@@ -120,9 +120,13 @@ impl KeptPromises {
         match disk.get(&promise_slot(key)) {
             _ if ballot <= collected => {}
             Some(Record::Promised(stored)) if *stored >= ballot => {}
-            _ => {
+            found => {
+                let stored = match found {
+                    Some(Record::Promised(stored)) => format!("a promise of {stored}"),
+                    _ => "none".to_owned(),
+                };
                 return violation(format!(
-                    "ballot {ballot} is promised before the promise is durable"
+                    "ballot {ballot} is promised before the promise is durable; the disk has {stored}"
                 ));
             }
         }
@@ -179,8 +183,11 @@ fn check_ballot_is_reserved(
 ) -> Result<(), InvariantViolation> {
     match disk.get(&RESERVED) {
         Some(Record::Reserved(counter)) if *counter > ballot.counter => Ok(()),
-        _ => {
-            let what = format!("{node} uses ballot {ballot} before it is durably reserved");
+        found => {
+            let limit = if let Some(Record::Reserved(counter)) = found { *counter } else { 0 };
+            let what = format!(
+                "{node} uses ballot {ballot} before it is durably reserved; the disk reserves those below {limit}"
+            );
             Err(InvariantViolation::new(INVARIANT_NAME, what))
         }
     }

@@ -21,9 +21,9 @@ export function planCharts(ops, { timed, finalReaders }) {
   const functions = [...counts.keys()].sort((a, b) => counts.get(b) - counts.get(a)).slice(0, MOST_FUNCTIONS);
   if (functions.length === 0) return { charts: [], functions };
   const charts = [
-    { kind: "answered", name: "responses", height: 22 },
-    { kind: "rate", name: "throughput", height: 34 },
-    ...functions.map((name, f) => ({ kind: "latency", name, f, height: 38 })),
+    { kind: "answered", name: "answered", height: 22 },
+    { kind: "rate", name: "rate", height: 34 },
+    ...functions.map((name, f) => ({ kind: "latency", name: `${name.slice(0, 6)} latency`, f, height: 40 })),
   ];
   return { charts, functions };
 }

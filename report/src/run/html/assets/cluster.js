@@ -16,9 +16,9 @@ export function readNodes({ nodes, faults, leaders, clocks = {} }) {
         .filter(([node]) => node === name)
         .map(([, condition, words]) => ({ fault, condition, words, from: fault.from, to: fault.to ?? Infinity })),
     ),
-    // Until it goes down or another one leads; whether it knows is another question.
+    // Until another one leads, whether it knows or not. A crash ends a term.
     leads: leaders.flatMap(({ at, node, term }, k) =>
-      node === name ? [{ from: at, to: Math.min(leaders[k + 1]?.at ?? Infinity, nextDown(faults, name, at)), term }] : [],
+      node === name ? [{ from: at, to: Math.min(leaders[k + 1]?.at ?? Infinity, term > 0 ? nextDown(faults, name, at) : Infinity), term }] : [],
     ),
   }));
 }
@@ -99,7 +99,7 @@ function paintClock(c, { view, palette }, readings, y, height) {
   });
 }
 
-const SAID = { down: "down", paused: "paused", cut: "in a minority" };
+export const SAID = { down: "down", paused: "paused", cut: "in a minority" };
 
 function paintSpell(c, palette, condition, x, y, width, height) {
   if (condition === "impaired") {

@@ -11,14 +11,14 @@ const EXECUTION_HELP = [
   ["Filter", "type: (passed, failed or unavailable), during: (a fault), node:, lat> and lat< (duration). Any other word searches the failed tests and the output."],
 ];
 const HELP = [
-  ["Lanes", "A lane such as “process 3+” also has the processes that replaced 3 after its indeterminate operations. Below the lanes are the share of operations with a response, their rate, and the latency of each function."],
+  ["Charts", "Below the lanes are the share of operations that were answered, their rate, and the latency of each function, all by time of invocation."],
   MOUSE,
   ["Keyboard", "← and → follow the order of the selected key, ↑ and ↓ change lanes, n and N move between matching operations, f and F between faults, Shift+arrows pan, + and - zoom, 0 shows the whole run, Enter zooms to the selected operation, and / focuses the filter, where Enter goes to the next match."],
   ["Filter", "key:, process:, f: (function), type: (ok, failed or indeterminate), node:, during: (a fault), is:violation, lat> and lat< (latency). Separate alternatives with commas, and negate a filter with !. Any other word is looked for in all fields."],
 ];
 
 // What the colours mean. It lists only what the timeline has.
-function legend({ ops, culprit, shown, faults, leaders }) {
+function legend({ ops, culprit, shown, faults, leaders, lanes, moment }) {
   const has = (outcome) => ops.outcome.includes(outcome);
   const bars = ops.areExecutions
     ? [[has(0), "ok", "passed"], [has(1), "alarming", "failed"], [has(2), "inconclusive", "unavailable, killed or all skipped"]]
@@ -28,6 +28,9 @@ function legend({ ops, culprit, shown, faults, leaders }) {
     [culprit >= 0, "culprit", shown.get(culprit) ?? "first violation"],
     [faults.length > 0, "fault", "fault"],
     [leaders.length > 0, "leader", "new leader"],
+    [moment !== null, "moment", "violation"],
+    [document.querySelector(".log.merged") !== null, "mark", "log line of a node"],
+    [lanes.names.some((name) => name.endsWith("+")), "none", "“3+”: process 3, and those that replaced it after a timeout"],
   ];
   const item = ([, kind, words]) => element("li", {}, element("i", { class: `key ${kind}` }), words);
   return element("ul", { class: "legend" }, ...items.filter(([isPresent]) => isPresent).map(item));

@@ -1,19 +1,20 @@
 // The filter's small language: `key:x1,x2 f:read type:failed lat>50ms during:partition !node:n3 text`.
 // All terms must hold; a comma means "or", a `!` "not"; a bare word is looked for in all that the page shows.
 
+import { SAID } from "./cluster.js";
 import { OUTCOME_WORDS, UNKNOWN } from "./decode.js";
 import { processName } from "./lanes.js";
 
 const UNITS = { us: 1, "µs": 1, ms: 1e3, s: 1e6 };
+// Text in quotes, which stays, or a name of two words.
+const NAME = /"[^"]*"|(?<=^|[\s!])(?:(process|key|node|fault|term) +(?=[^\s:<>]+(?:\s|$))|(final reader \d+))/g;
 export const FIELDS = "key, process, f, type, node, lat, during, is";
 
 // A test on operations, or what is wrong with the text. `world` knows operations and faults.
 export function parseFilter(text, world) {
   const tests = [];
   // The page names things as in `process 22`.
-  const fielded = text
-    .replace(/(?<=^|[\s!])(process|key|node) +(?=[^\s:<>]+(\s|$))/g, "$1:")
-    .replace(/(?<=^|[\s!])final reader \d+/g, 'process:"$&"');
+  const fielded = text.replace(NAME, (whole, field, reader) => (field ? `${field}:` : reader ? `process:"${reader}"` : whole));
   for (const word of fielded.match(/(?:"[^"]*"|\S)+/g) ?? []) {
     const not = word.startsWith("!");
     const test = parseTerm(not ? word.slice(1) : word, world);
@@ -28,7 +29,8 @@ function parseTerm(term, world) {
   const [, field, values] = /^([a-z]+):(.+)$/s.exec(term) ?? [];
   if (Object.hasOwn(FIELD_TESTS, field)) {
     const tests = (values.match(/(?:"[^"]*"|[^,])+/g) ?? []).map((value) => FIELD_TESTS[field](value, world));
-    return tests.find((test) => typeof test === "string") ?? ((i) => tests.some((test) => test(i)));
+    const understood = tests.filter((test) => typeof test !== "string");
+    return understood.length > 0 ? (i) => understood.some((test) => test(i)) : (tests[0] ?? `${field}: needs a value`);
   }
   const unknown = field ? `unknown field ${field}; expected one of ${FIELDS}` : `nothing on this timeline has “${term}”`;
   return anywhere(term, world, unknown);
@@ -65,10 +67,28 @@ function during(value, { ops, faults }) {
     const names = [...new Set(faults.map((fault) => fault.name))].join(", ");
     return `this timeline has no fault “${value}”${names && `, only ${names}`}`;
   }
-  return (i) => {
-    const to = ops.to[i] === UNKNOWN ? Infinity : ops.to[i];
-    return wanted.some((fault) => fault.from <= to && ops.from[i] <= (fault.to ?? Infinity));
-  };
+  return (i) => wanted.some((fault) => overlaps(ops, i, fault));
+}
+
+function overlaps(ops, i, { from, to }) {
+  return (ops.to[i] === UNKNOWN || from <= ops.to[i]) && ops.from[i] <= (to ?? Infinity);
+}
+
+// The operations at a node while its lane has one of the stretches that `select` returns, or else `problem`.
+function atNode({ ops, nodes }, select, problem) {
+  const stretches = new Map(nodes.map((node) => [node.name, select(node)]));
+  if ([...stretches.values()].every((list) => list.length === 0)) return problem;
+  return (i) => stretches.get(ops.node(i))?.some((stretch) => overlaps(ops, i, stretch)) ?? false;
+}
+
+function inTerm(value, world) {
+  return atNode(world, (node) => node.leads.filter(({ term }) => String(term) === value), `no leader has the term “${value}”`);
+}
+
+// A word on the lanes of the nodes.
+function ofNodeLane(word, world) {
+  const isSaid = ({ condition }) => (SAID[condition] ?? "").split(" ").at(-1) === word;
+  return atNode(world, (node) => (word === "leader" ? node.leads : node.spells.filter(isSaid)), "");
 }
 
 function ofViolationOnly(value, { shown }) {
@@ -88,6 +108,7 @@ const FIELD_TESTS = {
   is: ofViolationOnly,
   during,
   fault: during,
+  term: inTerm,
 };
 
 function latency(term, { ops, timed }) {
@@ -101,15 +122,17 @@ function latency(term, { ops, timed }) {
 
 // A word without a field: an outcome, a fault, a name, or a part of an operation's text.
 function anywhere(term, world, problem) {
-  const { ops, shown } = world;
+  const { ops, shown, lanes, faults } = world;
   const word = term.toLowerCase();
   const has = (text) => text.toLowerCase().includes(word);
   const isPrinted = (execution) => execution !== undefined && (has(execution.output) || execution.failed.some(has));
-  const inName = (i) => !/^\d+$/.test(word) && has(processName(world, ops.process[i]));
+  const inName = (i) => !/^\d+$/.test(word) && [processName(world, ops.process[i]), lanes.names[lanes.of[i]]].some(has);
   const inText = (i) =>
     ops.key(i) === term || ops.node(i) === term || [ops.label[i], ops.error(i), shown.get(i) ?? ""].some(has) ||
     inName(i) || isPrinted(ops.execution(i));
-  const meanings = /^\d+$/.test(word) ? [] : [ofType, during, ofViolationOnly];
+  const meanings = /^\d+$/.test(word) ? [] : [ofType, during, ofViolationOnly, ofNodeLane];
   const meaning = meanings.map((of) => of(word, world)).find((test) => typeof test !== "string");
-  return meaning ?? known(world, inText, problem);
+  const described = faults.filter((fault) => has(fault.words));
+  const inFaults = described.length > 0 ? (i) => described.some((fault) => overlaps(ops, i, fault)) : problem;
+  return meaning ?? known(world, inText, inFaults);
 }

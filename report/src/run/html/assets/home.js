@@ -3,8 +3,10 @@
 import { element } from "./dom.js";
 import { count } from "./format.js";
 import { heatMap } from "./heat.js";
-import { CAMPAIGN_STATES, Rows, STATES, since } from "./rows.js";
+import { Rows, STATES, since } from "./rows.js";
 import { trend } from "./trend.js";
+
+const CAMPAIGN_STATES = ["interrupted", "infrastructure", "bug"];
 
 // What is left for the columns of a heat map beside its names; on a phone the first of them stands above.
 function room(width) {
@@ -22,7 +24,7 @@ function showTrend(place, rows) {
 
 // A campaign with the fields by which runs are filtered. Before its end, only a violation is a verdict.
 function likeRun(it) {
-  const hasVerdict = it.stage === "finished" || (it.stage === "interrupted" && it.verdict === "violation");
+  const hasVerdict = it.stage === "finished" || it.verdict === "violation";
   return { ...it, state: hasVerdict ? it.verdict : it.stage, why: it.sentence };
 }
 
@@ -45,7 +47,7 @@ function showTally(place, rows) {
   const of = (state) => [...rows.runs, ...rows.campaigns].filter((run) => run.state === state).length;
   const parts = [...STATES, ...CAMPAIGN_STATES].map((state) => [of(state), state]).filter(([number]) => number > 0);
   const word = (number, state) => (state === "violation" && number > 1 ? "violations" : state);
-  place.replaceChildren(...parts.map(([number, state]) => element("button", { type: "button", class: state, click: () => rows.filterBy(state) }, `${count(number)} ${word(number, state)}`)));
+  place.replaceChildren(...parts.map(([number, state]) => element("button", { type: "button", class: state, click: () => rows.filterBy(STATES.includes(state) ? state : `is:${state}`) }, `${count(number)} ${word(number, state)}`)));
 }
 
 function begin() {

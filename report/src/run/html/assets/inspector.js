@@ -6,7 +6,7 @@ import { count, duration, instant } from "./format.js";
 import { processName } from "./lanes.js";
 
 const MEANING = {
-  ok: "ok: took effect",
+  ok: "ok: succeeded",
   fail: "failed: did not take effect",
   info: "indeterminate: may take effect at any time after its invocation, or never",
 };
@@ -132,7 +132,7 @@ export function inspectFault(panel, state, fault, act) {
 
 function invitation({ ops }) {
   const [noun, more] = ops.areExecutions ? ["execution", " for its tests and output"] : ["operation", ""];
-  return [element("h3", {}, `No ${noun} selected`), element("p", {}, `Hover over or click an ${noun}${more}, or use the arrow keys.`)];
+  return [element("h3", {}, `No ${noun} selected`), element("p", {}, `Select an ${noun}${more}.`)];
 }
 
 // The operation as a sentence, for the live region.

@@ -77,7 +77,6 @@ function violationLine(c, { view, palette, layout, moment }) {
   const x = view.x(moment);
   c.fillStyle = palette.culprit;
   c.fillRect(x - 1, layout.faultHeight, 2, layout.bottom - layout.faultHeight);
-  writeText(c, "violation", x - 10 * CHARACTER, layout.top + 6, palette.culprit, palette.paper);
 }
 
 function leaders(c, { view, palette, layout, leaders }) {
@@ -133,9 +132,9 @@ function frame(c, state, palette) {
   });
   c.fillStyle = palette.muted;
   for (const [chart, high, low] of chartNames(state)) {
-    c.fillText(chart.name.slice(0, 11), 0, chart.top + 7);
+    c.fillText(chart.name.slice(0, 14), 0, chart.top + 7);
     c.textAlign = "right";
-    if (chart.height > 24) c.fillText(high, view.left - 4, chart.top + 18);
+    if (chart.height > 24) c.fillText(high, view.left - 4, chart.top + 20);
     if (low) c.fillText(low, view.left - 4, chart.top + chart.height - 5);
     c.textAlign = "left";
   }

@@ -17,7 +17,6 @@ const COLUMNS = [
   ["why", "Summary"],
 ];
 export const STATES = ["running", "violation", "unknown", "aborted", "valid"];
-export const CAMPAIGN_STATES = ["interrupted", "infrastructure", "bug"];
 
 export function since(seconds) {
   if (seconds < 100) return `${Math.max(0, Math.round(seconds))} s ago`;
@@ -35,7 +34,8 @@ export function matches(run, words) {
   run.line ??= fields.join(" ").toLowerCase();
   return words.every((word) => {
     const state = word.replace(/s$/, "");
-    if ([...STATES, ...CAMPAIGN_STATES].includes(state)) return run.state === state;
+    if (STATES.includes(state)) return run.state === state;
+    if (word.startsWith("is:")) return word === `is:${run.state}`;
     if (word.startsWith("seed:")) return word === `seed:${run.seed}`;
     return /^\d{1,5}$/.test(word) ? run.line.split(/[^\p{L}\d]/u).includes(word) : run.line.includes(word);
   });
@@ -116,7 +116,7 @@ export class Rows {
     this.showCampaigns(campaigns);
     const unknown = words.find((word) => !all.some((it) => matches(it, [word])));
     const listed = `${count(this.shown.length + campaigns.length)} of ${count(all.length)} listed`;
-    this.said.textContent = unknown ? `Nothing here has “${unknown}”.` : listed;
+    this.said.textContent = unknown ? `No row has “${unknown.replace("seed:", "seed ")}”.` : listed;
     COLUMNS.forEach(([name], place) => {
       const order = name === this.column ? (this.down ? "descending" : "ascending") : "none";
       this.heads[place].setAttribute("aria-sort", order);

@@ -10,7 +10,7 @@ import { View } from "./view.js";
 export function beginning(ops, report) {
   const lanes = assignLanes(ops, report);
   const { faults, leaders, file, clients, finalReaders, moment } = report;
-  const timed = report.origin ? BigInt(report.origin) : report.timed;
+  const timed = report.origin !== null ? BigInt(report.origin) : report.timed;
   const nodes = readNodes(report);
   const { charts, functions } = planCharts(ops, report);
   const rows = Object.entries(report.shown).map(([id, part]) => [ops.rowOf.get(Number(id)), part]);

@@ -68,7 +68,7 @@ export class View {
 
   // The time between ticks: a round number, about a hundred pixels.
   step() {
-    const least = (this.span * 110) / this.width;
+    const least = (this.span * (this.width < 400 ? 90 : 110)) / this.width;
     const power = 10 ** Math.floor(Math.log10(Math.max(1, least)));
     return power * [1, 2, 5, 10].find((times) => times * power >= least);
   }

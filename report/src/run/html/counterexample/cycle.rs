@@ -6,6 +6,7 @@ use rashomon_checker::internal::common::text::truncate_with_ellipsis;
 use rashomon_checker::internal::transactions::violation::{Dependency, Participant, Violation};
 
 use crate::document::prose::prose;
+use crate::document::terms::term_link;
 
 /// Layout in pixels: character width, line height, padding inside a box, and the gap between boxes.
 const CHAR_WIDTH: usize = 7;
@@ -85,7 +86,8 @@ pub(crate) fn render_cycle_figure(violation: &Violation) -> Html {
                     li {
                         pre { (node.lines.join("\n")) }
                         @for step in violation.steps.iter().filter(|step| step.from == *number) {
-                            p { "↓ " (dependency_label(step.dependency)) " T" (step.to + 1) }
+                            @let is_back = order.first() == Some(&step.to);
+                            p { (if is_back { "↑ " } else { "↓ " }) (dependency_label(step.dependency)) " T" (step.to + 1) @if is_back { ", above" } }
                         }
                     }
                 }
@@ -145,14 +147,23 @@ fn render_caption(violation: &Violation) -> Html {
     if let Some(sentence) = &violation.sentence {
         return html! { (prose(sentence)) "." };
     }
+    let meanings = [
+        (Dependency::Wr, "wr: B read a value that A wrote."),
+        (Dependency::Ww, "ww: B overwrote a value that A wrote."),
+        (Dependency::Rw, "rw: B overwrote a value that A read."),
+    ];
+    let name = violation.anomaly.to_string();
     html! {
         ul {
             @for step in &violation.steps { li { (step.because) } }
             @for order in &violation.orders { li { (order.claim) } }
         }
         "Each box is a transaction. An arrow from A to B means that A must come before B, so transactions "
-        "that form a cycle have no valid order. wr: B read a value that A wrote · "
-        "ww: B overwrote a value that A wrote · rw: B overwrote a value that A read."
+        "that form a cycle have no valid order."
+        @for (dependency, meaning) in meanings {
+            @if violation.steps.iter().any(|step| step.dependency == dependency) { " " (meaning) }
+        }
+        " This anomaly is called " (term_link(&name, &name)) "."
     }
 }
 

@@ -32,8 +32,9 @@ pub(crate) fn render(
             (rows::draw(shown, coverage, unit))
             figcaption {
                 "Each bar is an " (term_link("operation", "operation")) " of a "
-                (term_link("process", "process")) ", from request to response. "
+                (term_link("process", "process")) " (a client), from request to response. "
                 "Their order and overlap are exact, but their lengths are not to scale. "
+                "Line numbers refer to the " (term_link("history", "history")) " file. "
                 @if has_cas { code { "cas a -> b" } " is a " (term_link("compare-and-set", "cas")) ". " }
                 @if let Some(finding) = finding { (describe_counterexample(finding, shown.len())) }
             }

@@ -17,7 +17,7 @@ use crate::run::html::timeline::axis_unit::AxisUnit;
 
 /// The least length of a bar on the axis, whose smallest gaps are a third of that.
 const MIN_BAR_WIDTH: f64 = 20.0;
-const MAX_LABEL_CHARS: usize = 80;
+const MAX_LABEL_CHARS: usize = 40;
 
 /// Draws the operations `shown`.
 pub(super) fn draw(shown: &[DisplayedOperation<'_>], coverage: &Coverage, unit: AxisUnit) -> Html {

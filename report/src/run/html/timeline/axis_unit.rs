@@ -1,6 +1,8 @@
 //! Chooses the time axis of a history: recorded times with or without a unit, or the order of events if
 //! there are none.
 
+use std::ops::Range;
+
 use rashomon_checker::internal::verdict::counterexample::OperationLine;
 use rashomon_harness::internal::text::figures;
 
@@ -10,24 +12,33 @@ use super::operations::OperationTimes;
 /// history's times may have any unit.
 const MIN_PLAUSIBLE_NS: u64 = 10_000;
 /// The origin of recorded numbers is a multiple of this, so that round numbers stay round.
-const ORIGIN_STEP: u64 = 1_000_000_000;
+const ORIGIN_STEP: i128 = 1_000_000_000;
+/// A first time in this range may be a Unix time in microseconds, from 2001 to 2096.
+const UNIX_MICROSECONDS: Range<i128> = 1_000_000_000_000_000..4_000_000_000_000_000;
 
 /// The unit of the horizontal axis.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum AxisUnit {
     /// Nanoseconds since the run began.
     Time,
-    /// The recorded numbers, whose unit is unknown. The script counts from `origin`, because its numbers
-    /// have only 53 bits.
-    Number { origin: u64 },
+    /// The recorded numbers, whose unit is unknown.
+    Number {
+        /// The recorded number for the history's time 0.
+        offset: i128,
+        /// The recorded number from which the script counts, because its numbers have only 53 bits.
+        origin: i128,
+    },
     /// Position of the event in the history. Faults have only timestamps, so they cannot be drawn
     /// on this axis.
     EventOrder,
 }
 
 impl AxisUnit {
-    /// Chooses the unit for a history that has these `operations`.
-    pub(crate) fn of_history(operations: impl Iterator<Item = OperationTimes>) -> Self {
+    /// Chooses the unit for a history that has these `operations`, whose times count from `offset`.
+    pub(crate) fn of_history(
+        operations: impl Iterator<Item = OperationTimes>,
+        offset: i128,
+    ) -> Self {
         let (mut short, mut long, mut first, mut last) = (0, 0, u64::MAX, 0);
         for times in operations {
             let Some(from) = times.from.filter(|_| times.has_timestamps()) else {
@@ -42,8 +53,9 @@ impl AxisUnit {
             }
         }
         let is_brief = long == 0 && last.checked_sub(first).is_some_and(|it| it < MIN_PLAUSIBLE_NS);
-        match short > long || is_brief {
-            true => AxisUnit::Number { origin: first - first % ORIGIN_STEP },
+        let first = offset + i128::from(first);
+        match short > long || is_brief || UNIX_MICROSECONDS.contains(&first) {
+            true => AxisUnit::Number { offset, origin: first - first % ORIGIN_STEP },
             false => AxisUnit::Time,
         }
     }
@@ -67,7 +79,7 @@ impl AxisUnit {
     /// Formats a recorded time.
     pub(crate) fn format_instant(self, time: u64) -> String {
         match self {
-            AxisUnit::Number { .. } => time.to_string(),
+            AxisUnit::Number { offset, .. } => (offset + i128::from(time)).to_string(),
             AxisUnit::Time | AxisUnit::EventOrder => figures::instant(time),
         }
     }

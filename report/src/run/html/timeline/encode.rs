@@ -149,9 +149,9 @@ fn sanitise_label(text: &str) -> Cow<'_, str> {
 /// are precise enough. Other units are kept.
 pub(crate) fn to_timeline_units(clock: AxisUnit, time: u64) -> i64 {
     let ticks = match clock {
-        AxisUnit::Time => time / 1_000,
-        AxisUnit::Number { origin } => time.saturating_sub(origin),
-        AxisUnit::EventOrder => time,
+        AxisUnit::Time => i128::from(time / 1_000),
+        AxisUnit::Number { offset, origin } => offset + i128::from(time) - origin,
+        AxisUnit::EventOrder => i128::from(time),
     };
     i64::try_from(ticks).unwrap_or(i64::MAX)
 }

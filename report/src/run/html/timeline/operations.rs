@@ -61,7 +61,7 @@ impl Operations {
         let line = |index: usize| OperationLine::of(history, OpId(index as u32));
         let lines = range.clone().map(line).collect();
         let times = || history.operations().map(OperationTimes::of);
-        Self::new(lines, range.start, times)
+        Self::new(lines, range.start, history.time_origin(), times)
     }
 
     /// Like [`Self::of`], for a run. Includes a valid order if the run was checked for linearizability.
@@ -160,9 +160,10 @@ impl Operations {
     fn new<All: ExactSizeIterator<Item = OperationTimes>>(
         lines: Vec<OperationLine>,
         first_index: usize,
+        time_origin: i128,
         all: impl Fn() -> All,
     ) -> Self {
-        let clock = AxisUnit::of_history(all());
+        let clock = AxisUnit::of_history(all(), time_origin);
         Operations {
             lines,
             first_index,
@@ -238,6 +239,6 @@ impl From<&[OperationLine]> for Operations {
             from: line.from_ns,
             to: line.to_ns,
         };
-        Operations::new(lines.to_vec(), 0, || lines.iter().map(times))
+        Operations::new(lines.to_vec(), 0, 0, || lines.iter().map(times))
     }
 }

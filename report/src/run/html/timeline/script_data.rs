@@ -124,7 +124,7 @@ impl ScriptData {
         ScriptData {
             timed: clock == AxisUnit::Time,
             origin: match clock {
-                AxisUnit::Number { origin } => Some(origin.to_string()),
+                AxisUnit::Number { origin, .. } => Some(origin.to_string()),
                 AxisUnit::Time | AxisUnit::EventOrder => None,
             },
             moment: page.violation_time().filter(|_| timed).map(|at| to_timeline_units(clock, at)),

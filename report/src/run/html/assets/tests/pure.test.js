@@ -39,12 +39,13 @@ const world = (ops, report = REPORT) => ({
   ...report,
   ops,
   timed: true,
+  nodes: [{ name: "n2", leads: [{ from: 3500, to: Infinity, term: 2 }], spells: [{ condition: "down", from: 0, to: 2000 }] }],
   lanes: assignLanes(ops, report),
   outcomes: OUTCOMES,
   shown: new Map([[2, "newer"]]),
   faults: [
-    { id: 1, kind: "cut", name: "partition", from: 0, to: 1200 },
-    { id: 2, kind: "kill", name: "kill", from: 4500, to: null },
+    { id: 1, kind: "cut", name: "partition", words: "partition: no messages", from: 0, to: 1200 },
+    { id: 2, kind: "kill", name: "kill", words: "n2 killed", from: 4500, to: null },
   ],
 });
 
@@ -124,9 +125,11 @@ test("a filter accepts the words of the page, and names a word that it does not 
     "type:failed": [2], "type:indeterminate": [1], indeterminate: [1], "during:partition": [0], partition: [0],
     "process 3": [2], "process 1+": [1, 2], "final reader 2": [3], "key x2": [2], 'key:"x1"': [0, 1], n2: [1, 2],
     "mismatch: the value was 367": [2], violation: [2], newer: [2],
+    killed: [1, 2, 3], "final readers": [3], "fault 1": [0], leader: [1, 2], "term 2": [1, 2], down: [1], "key:x2,zz": [2],
   })) assert.deepEqual(rows(text), expected, text);
   assert.deepEqual(rows("p:bob", { ...REPORT, clients: { 1: "bob" } }), [1]);
-  for (const text of ["key:zz", "p:zz", "f:zz", "node:zz", "type:zz", "during:zz", "is:zz", "zz", "key:x1,zz", "!zz"]) {
+  assert.match(parseFilter('key:"my key 1"', world(ops)).error, /my key 1/);
+  for (const text of ["key:zz", "p:zz", "f:zz", "node:zz", "type:zz", "during:zz", "is:zz", "zz", "term zz", "!zz"]) {
     assert.match(parseFilter(text, world(ops)).error, /zz/, text);
   }
 });
