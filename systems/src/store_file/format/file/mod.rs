@@ -1,36 +1,25 @@
-//! The schema and parser of a store file. `docs/your-store.md` is the user guide.
-//!
-//! Every error names the file, the line where there is one, and what to write instead.
+//! The fields of a store file. `docs/store-file.md` describes them for users.
 
+mod operations;
+mod read;
 pub(crate) mod request;
 mod sql_error;
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use rashomon_checker::consistency::Clocks;
 use rashomon_checker::verdict::Guarantees;
-use rashomon_harness::internal::run_files::inputs::is_saved_copy;
-use rashomon_harness::internal::run_files::redaction::credentials::withhold_from_file;
-use rashomon_harness::internal::run_files::redaction::redact_output;
 use rashomon_harness::internal::system::variation::Variation;
-use rashomon_harness::internal::text::text_file;
-use rashomon_harness::internal::workload;
-use rashomon_harness::operation::Operation;
-use rashomon_harness::plan::WorkloadName;
 use rashomon_nemesis::Node;
 use serde::Deserialize;
 use toml::Spanned;
 
 use super::address::Address;
-use super::environment;
 use super::ports::Ports;
 use super::roles::Role;
-use super::settings::{self, CLOCKS_SETTING};
 use super::template::{ListFormat, MemberScope, NodeScope, Template};
 use super::upgrade::Upgrade;
-use super::validation::place_of;
 use super::vary::SettingValues;
 use crate::cluster::monitor::rules::{ExpectedExit, Pattern, Rules};
 use crate::store_file::clients::custom_workloads::{CustomOperation, Workload};
@@ -43,6 +32,7 @@ use crate::store_file::nodes::custom_faults::CustomFault;
 use crate::store_file::nodes::external::faults::FaultCommands;
 use crate::store_file::nodes::leader::Leader;
 use crate::store_file::nodes::topology::Topology;
+pub(crate) use read::FileError;
 use request::{Request, RequestLine};
 use sql_error::SqlErrorCondition;
 
@@ -421,111 +411,6 @@ fn default_separator() -> String {
 }
 
 impl File {
-    /// Reads a store file whose commands run in `directory`. `settings` override the values in its
-    /// `[settings]` table. Returns it with its workloads of test commands.
-    ///
-    /// # Errors
-    /// When the file cannot be read or is invalid.
-    pub(crate) fn read(
-        path: &Path,
-        directory: &Path,
-        settings: &[(String, String)],
-    ) -> Result<(Self, Vec<WorkloadName>), String> {
-        let name = path.display();
-        let text = text_file::read(path).map_err(|error| {
-            format!("cannot read {name}: {error}; `rashomon init store.toml` writes one")
-        })?;
-        if is_saved_copy(path) {
-            // The copy has variables in place of the original's credentials.
-            let original = directory.join(path.file_name().unwrap_or_default());
-            withhold_from_file(&text_file::read(&original).unwrap_or_default());
-        }
-        let file = Self::of_text((path, &withhold_from_file(&text)), directory, settings);
-        file.map_err(|FileError { line, message }| match line {
-            Some(line) => format!("{name}, line {line}: {}", redact_output(&message)),
-            None => format!("{name}: {}", redact_output(&message)),
-        })
-    }
-
-    /// Like [`Self::read`], for a file at `path` that has the contents `text`.
-    pub(crate) fn of_text(
-        (path, text): (&Path, &str),
-        directory: &Path,
-        settings: &[(String, String)],
-    ) -> Result<(Self, Vec<WorkloadName>), FileError> {
-        let file =
-            File { port_place: place_of("port", path, text), ..Self::parse(text, settings)? };
-        file.check_files(path, text)?;
-        let file = file.with_services(directory, settings, text)?;
-        let workloads =
-            file.command_workloads(directory).map_err(|mistake| mistake.locate(text))?;
-        Ok((file, workloads))
-    }
-
-    pub(crate) fn parse(text: &str, settings: &[(String, String)]) -> Result<Self, FileError> {
-        let file = Self::parse_values(text, settings)?;
-        Ok(File { variations: file.read_variations(text, settings)?, ..file })
-    }
-
-    /// Like [`Self::parse`], but leaves `variations` empty.
-    pub(crate) fn parse_values(
-        text: &str,
-        settings: &[(String, String)],
-    ) -> Result<Self, FileError> {
-        let (text, settings::Overrides { client, clocks, confine }) =
-            settings::apply(text, settings)?;
-        let mut file = environment::parse(&text)?;
-        if let Some(client) = client {
-            let client = environment::expand(client, &text).and_then(|it| Template::parse(&it));
-            file.client = Some(client.map_err(|message| format!("client: {message}"))?);
-        }
-        file.confine = confine.or(file.confine);
-        file.resolve_clocks(clocks, &text)?;
-        file.faults.add_defaults();
-        file.add_command_defaults(&text);
-        file.resolve_tls(&text)?;
-        file.topology = file.resolve_roles();
-        file.check(&text)?;
-        file.check_tables(&text)?;
-        if let Some(errors) = file.definite_sql_errors.as_ref().filter(|_| file.sql.is_none()) {
-            let message = "`definite_sql_errors` needs a URL, as in \
-                           `sql = \"postgres://postgres@{address}/postgres\"`";
-            return Err(FileError::at(errors.span().start, &text, message.to_owned()));
-        }
-        Ok(file)
-    }
-
-    /// For the implied store file `text`, whose `settings` are variables, lets the one called `clocks`
-    /// state the clocks. It stays a variable if a Compose file uses it, or it has another meaning.
-    pub(crate) fn take_clocks_from_variables(&mut self, settings: &[(String, String)], text: &str) {
-        let Some((name, value)) = settings.iter().rfind(|(name, _)| name == CLOCKS_SETTING) else {
-            return;
-        };
-        let is_used = self.project.as_ref().is_some_and(|project| project.uses_variable(name));
-        if !is_used && self.resolve_clocks(Some(value), text).is_ok() {
-            self.settings.remove(name);
-        }
-    }
-
-    /// Gives the guarantees the clocks of the command line, if it has any, or else those of the file.
-    fn resolve_clocks(&mut self, given: Option<&str>, text: &str) -> Result<(), FileError> {
-        let of_suffix = self.guarantees.clocks;
-        if let Some(written) = &self.clocks {
-            let error = |why| FileError::at(written.span().start, text, format!("clocks: {why}"));
-            self.guarantees.clocks = written.get_ref().parse().map_err(error)?;
-            if ![Clocks::PERFECT, self.guarantees.clocks].contains(&of_suffix) {
-                return Err(error("`guarantees` names other clocks; remove its `by …`".to_owned()));
-            }
-        }
-        if let Some(given) = given {
-            self.guarantees.clocks =
-                given.parse().map_err(|why| format!("clocks={given}: {why}"))?;
-        }
-        self.states_clocks =
-            given.is_some() || self.clocks.is_some() || of_suffix != Clocks::PERFECT;
-        Ok(())
-    }
-
     pub(crate) fn steps(&self) -> impl Iterator<Item = &Step> {
         let from_roles = self
             .written_roles()
@@ -543,46 +428,6 @@ impl File {
     /// Whether the started nodes that have no image are confined.
     pub(crate) fn confines(&self) -> bool {
         self.starts_nodes() && self.confine != Some(false)
-    }
-
-    /// Returns the operations that the file defines, in `[operations]` or in a dedicated table.
-    pub(crate) fn declared_operations(&self) -> impl Iterator<Item = &str> {
-        let tables =
-            OPERATIONS_WITH_OWN_TABLE.into_iter().filter(|f| self.request_table_for(f).is_some());
-        self.operations.keys().map(String::as_str).chain(tables.map(|f| f as &str))
-    }
-
-    /// Whether the file has a `[read]` that says nothing about absent keys.
-    pub(crate) fn omits_nil(&self) -> bool {
-        self.read.as_ref().is_some_and(|read| read.nil.is_none())
-    }
-
-    /// Whether the operation named `f` is read-only.
-    pub(crate) fn is_read(&self, f: &str) -> bool {
-        let declared = self.operations.get(f).and_then(|it| it.get_ref().read);
-        declared.unwrap_or_else(|| {
-            let workloads = self.workloads.values().map(|workload| workload.get_ref());
-            let mut users = workloads.filter(|it| it.functions(self).contains(&f)).peekable();
-            matches!(f, "read" | "get")
-                || users.peek().is_some() && users.all(|it| it.is_listing(f))
-        })
-    }
-
-    /// Whether the file has `[write]` but no `[delete]`, so that a deletion is sent as a write of
-    /// `null`.
-    pub(crate) fn deletes_by_writing_null(&self) -> bool {
-        self.write.is_some() && self.delete.is_none()
-    }
-
-    /// Returns the requests that modify the store.
-    pub(crate) fn write_requests(&self) -> impl Iterator<Item = &Request> {
-        let Self { write, delete, cas, append, add, increment, txn, .. } = self;
-        let custom = self
-            .operations
-            .iter()
-            .filter(|(f, _)| !self.is_read(f))
-            .flat_map(|(_, it)| &it.get_ref().request);
-        [write, delete, cas, append, add, increment, txn].into_iter().flatten().chain(custom)
     }
 
     /// Returns the templates of the shell commands that start nodes and clients, run steps, inject
@@ -632,118 +477,6 @@ impl File {
             tls: self.tls.clone(),
         }
     }
-
-    /// Returns the `[read]` request.
-    pub(crate) fn read_request(&self) -> Option<&Request> {
-        self.read.as_ref()
-    }
-
-    /// Returns the request for `operation`, if the file has one.
-    pub(crate) fn request(&self, operation: &Operation) -> Option<&Request> {
-        match &*operation.f {
-            "write" if operation.value.is_nil() && self.delete.is_some() => self.delete.as_ref(),
-            f => self.request_for(f),
-        }
-    }
-
-    /// Returns the name of the table that has the [request](Self::request) for `operation`.
-    pub(crate) fn table_name(&self, operation: &Operation) -> String {
-        match &*operation.f {
-            "write" if operation.value.is_nil() && self.delete.is_some() => "delete".into(),
-            f if self.operations.contains_key(f) => format!("operations.{f}"),
-            "get" => "read".into(),
-            f => f.into(),
-        }
-    }
-
-    pub(crate) fn request_for(&self, f: &str) -> Option<&Request> {
-        match self.operations.get(f) {
-            Some(declared_operations) => declared_operations.get_ref().request.as_ref(),
-            None => self.request_table_for(if f == "get" { "read" } else { f }),
-        }
-    }
-
-    /// Returns the HTTP request in the top-level table named `f`, such as `[read]`.
-    pub(crate) fn request_table_for(&self, f: &str) -> Option<&Request> {
-        let request = match f {
-            "read" => &self.read,
-            "delete" => &self.delete,
-            "write" => &self.write,
-            "cas" => &self.cas,
-            "append" => &self.append,
-            "add" => &self.add,
-            "increment" => &self.increment,
-            "txn" => &self.txn,
-            _ => &None,
-        };
-        request.as_ref()
-    }
-
-    /// Returns the names of the operations that clients can perform. A client program is assumed to
-    /// support all operations unless `[operations]` lists them, and must reject the unsupported
-    /// ones. `cas` is included whenever `write` is, because a write can stand in for it.
-    pub(crate) fn functions(&self) -> Vec<&str> {
-        let known = workload::ALL.iter().flat_map(|workload| workload.functions).copied();
-        let allows_any = self.client.is_some() && self.operations.is_empty();
-        let is_supported = |f: &&str| {
-            // The line protocol of client programs cannot express taking a lock or keeping a watch
-            // open.
-            allows_any && ![workload::LOCKS, workload::LONG_WATCHES].contains(f)
-                || self.sql.is_some() && self.client.is_none() && SQL_OPERATIONS.contains(f)
-                || self.request_for(f).is_some()
-                || *f == "cas" && self.declared_operations().any(|it| it == "write")
-        };
-        let mut functions: Vec<&str> = self.declared_operations().collect();
-        functions.extend(known.filter(is_supported));
-        functions.sort_unstable();
-        functions.dedup();
-        functions
-    }
-}
-
-/// An error in a store file, with its line if known.
-#[derive(Debug)]
-pub(crate) struct FileError {
-    line: Option<usize>,
-    pub(crate) message: String,
-}
-
-impl From<String> for FileError {
-    fn from(message: String) -> Self {
-        FileError { line: None, message }
-    }
-}
-
-impl FileError {
-    /// Creates an error with `message`, at the line of `text` that contains the byte `offset`.
-    pub(crate) fn at(offset: usize, text: &str, message: String) -> Self {
-        let line = text.bytes().take(offset).filter(|byte| *byte == b'\n').count() + 1;
-        FileError { line: Some(line), message }
-    }
-
-    pub(crate) fn of(error: &toml::de::Error, text: &str) -> Self {
-        let mut message = error.message().replace('\n', ", ");
-        let key = message.strip_prefix("unknown field `").and_then(|rest| rest.split('`').next());
-        let is_top_level = |key: &str| {
-            let error = toml::from_str::<File>(&format!("{key} = 0")).err();
-            error.is_none_or(|error| !error.message().starts_with("unknown field"))
-        };
-        let is_table =
-            |key: &str| text.lines().any(|line| line.trim_start().starts_with(&format!("[{key}]")));
-        let advice = match key {
-            Some(key) if message.contains(&format!("`{key}s`")) => format!("; write `{key}s`"),
-            Some(key) if is_top_level(key) => "; move it above the first `[table]`".to_owned(),
-            Some(key) if is_table(key) => {
-                format!("; declare a custom operation as `[operations.{key}]`")
-            }
-            _ => String::new(),
-        };
-        message += &advice;
-        match error.span() {
-            Some(span) => FileError::at(span.start, text, message),
-            None => message.into(),
-        }
-    }
 }
 
 #[cfg(test)]
@@ -753,103 +486,5 @@ pub(crate) mod tests {
     /// Parses `text` as a store file, and panics if it is invalid.
     pub(crate) fn file(text: &str) -> File {
         File::parse(text, &[]).unwrap_or_else(|error| panic!("{text}: {error:?}"))
-    }
-
-    const STORE: &str = r#"
-start = "./store {address}"
-[settings]
-stale = false
-[read]
-request = "GET /{key}?stale={stale}"
-[write]
-request = "PUT /{key}"
-"#;
-
-    #[test]
-    fn a_store_supports_the_operations_in_its_file() {
-        let store = file(STORE);
-        assert_eq!(store.functions(), ["cas", "get", "read", "write"]);
-        assert_eq!(store.port, Ports::Same(8080));
-        assert!(store.guarantees.linearizable);
-        let program = file("nodes = [\"localhost:7001\"]\nclient = \"./client {address}\"");
-        assert!(program.functions().len() > 5, "{:?}", program.functions());
-        assert!(program.nodes[0].socket.ip().is_loopback());
-    }
-
-    #[test]
-    fn settings_replace_their_placeholders() {
-        let parse = |name: &str, value: &str| File::parse(STORE, &[(name.into(), value.into())]);
-        let target = |file: &File| {
-            file.read_request().expect("the file has [read]").request.target.fill(|_| "x".into())
-        };
-        assert_eq!(target(&file(STORE)), "/x?stale=false");
-        assert_eq!(target(&parse("stale", "true").expect("a setting")), "/x?stale=true");
-        assert!(
-            parse("client", "./client.py {address}")
-                .expect("`client` is always a setting")
-                .client
-                .is_some()
-        );
-        let error = parse("stael", "true").unwrap_err();
-        assert_eq!(
-            error.message,
-            "unknown setting \"stael\"; known: stale, client, clocks, confine"
-        );
-    }
-
-    #[test]
-    fn errors_include_the_line_number_and_a_fix() {
-        let read = "[read]\nrequest = \"GET /{key}\"\n";
-        for (text, line, words) in [
-            ("start = 5", Some(1), "string"),
-            ("\nstrat = \"./store\"", Some(2), "unknown field `strat`, expected one of"),
-            ("port = 80\nstart = \"./store {adress}\"", Some(2), "{address}"),
-            ("nodes = [\"127.0.0.1\"]", Some(1), "write 127.0.0.1:7001"),
-            ("start = \"./store\"\n[read]\nrequest = \"/{key}\"", Some(3), "`GET /kv`"),
-            (
-                "start = \"./store\"\nfail = [\"never\"]",
-                Some(2),
-                "expected an HTTP status such as `409`",
-            ),
-            ("guarantees = \"speed\"", Some(1), "expected linearizable"),
-            ("port = ", Some(1), ""),
-            ("log_patterns = ['(']", Some(1), "is not a regular expression: unclosed group"),
-            ("log_patterns = ['panic|']", Some(1), "matches an empty line"),
-            ("expected_exits = [{ signal = 'ABORT' }]", Some(1), "SIGABRT"),
-            ("expected_exits = [{ during = 'rain' }]", Some(1), "`full-disk`"),
-            (&format!("start = 'x'\nexpected_exits = [{{}}]\n{read}"), None, "needs `status`"),
-            (&format!("nodes = ['[::1]:1']\nlog_patterns = ['x']\n{read}"), None, "started by"),
-            (
-                &format!("nodes = [\"[::1]:1\"]\n{read}[faults]\nkill = \"x\""),
-                None,
-                "needs `start`",
-            ),
-            (&format!("start = \"x\"\n{read}[faults]\nlogs = \"x\""), None, "already running"),
-            (
-                &format!("nodes = [\"[::1]:1\"]\n{read}[faults]\ncut = \"{{to}}\""),
-                Some(5),
-                "{from}",
-            ),
-            ("start = 'x'\n[admin]\n'a b' = [{ run = 'x' }]", None, "lower-case letters"),
-            ("start = 'x'\n[admin]\na = [{ run = 'x', for = 'all' }]", None, "remove `for`"),
-            ("start = 'x'\n[admin]\na = [{}]", None, "exactly one of"),
-            (read, None, "the command that starts a node"),
-            (&format!("start = \"./store\"\nnodes = [\"[::1]:1\"]\n{read}"), None, "exclusive"),
-            (&format!("start = \"./store\"\nsetup = [{{}}]\n{read}"), None, "exactly one of"),
-            (
-                &format!("start = \"x\"\nretries_safe = true\n{read}[add]\nrequest = \"PUT /\""),
-                None,
-                "{id}",
-            ),
-            (
-                &format!("start = \"x\"\n{read}[cas]\nrequest = \"PUT /{{key}}?cas={{version}}\""),
-                None,
-                "version = \"/version\"",
-            ),
-        ] {
-            let error = File::parse(text, &[]).expect_err(text);
-            assert_eq!(error.line, line, "{text}\n{error:?}");
-            assert!(error.message.contains(words), "{text}\n{error:?}");
-        }
     }
 }
