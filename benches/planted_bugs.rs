@@ -1,5 +1,5 @@
 //! Measures how much cluster time a search needs to find each planted bug, in the simulator.
-//! `benches/README.md` gives the method, and `docs/known-bugs.md` the results.
+//! `benches/README.md` gives the method and the results.
 
 use std::fmt::Write;
 use std::sync::Arc;

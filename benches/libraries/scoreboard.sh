@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs the default campaign against published releases of Raft libraries, and fails unless it shows each of their known
-# symptoms. Bugs hide each other, so each row waives the symptoms of the others. See docs/known-bugs.md.
+# symptoms. Bugs hide each other, so each row waives the symptoms of the others. See benches/README.md.
 set -euo pipefail
 cd "$(dirname "$0")"
 

@@ -437,16 +437,19 @@ fn the_sentence_mentions_observed_updates_that_are_left_out() {
     }
 }
 
-/// The states of a long history follow from only one order of its early operations.
+/// The counterexample omits the indeterminate put, and the states of a long history follow from only
+/// one order of its early operations.
 #[test]
 fn a_list_of_results_that_may_be_incomplete_does_not_rule_out_others() {
-    for (writes, verb) in [(20, "would"), (1_200, "could")] {
-        let mut lines = isolated(1, "info", r#"put "x""#) + &isolated(0, "ok", r#"append "y""#);
+    for (outcome, writes, verb) in
+        [("ok", 20, "would"), ("info", 20, "could"), ("info", 1_200, "could")]
+    {
+        let mut lines = isolated(1, outcome, r#"put "x""#) + &isolated(0, "ok", r#"append "y""#);
         for value in 0..writes {
             lines += &isolated(0, "ok", &format!(r#"put "<{value}>""#));
         }
         let explanation = explain("kv", &(lines + &isolated(0, "ok", r#"get "<0>""#)));
-        let expected = format!(r#"store {verb} have returned "x" or "<{}>"."#, writes - 1);
+        let expected = format!(r#"store {verb} have returned "<{}>"."#, writes - 1);
         assert!(explanation.sentence().ends_with(&expected), "{}", explanation.sentence());
     }
 }

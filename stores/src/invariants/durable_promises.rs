@@ -13,9 +13,9 @@ use crate::raft::log::{EntryId, HARD, HardState, Index, Log, Record, SNAPSHOT, T
 use crate::raft::message::{Body, Message, Outcome};
 use crate::replica::NodeId;
 use crate::replica::node_collections::NodeMap;
+use crate::witness::InvariantViolation;
 use crate::witness::promise::Promise;
 use crate::witness::promise::Records;
-use crate::witness::{InvariantViolation, Occasion};
 
 const INVARIANT_NAME: &str = "durable promises";
 
@@ -101,19 +101,19 @@ impl DurablePromises {
         if term < known.term {
             let before = known.term;
             let what = format!("{node} restarts in term {term}, but had reached term {before}");
-            return Err(InvariantViolation::new(INVARIANT_NAME, what).at(Occasion::Restart));
+            return Err(InvariantViolation::new(INVARIANT_NAME, what));
         }
         let voted = known.vote.filter(|(voted, _)| *voted == term);
         if let Some((_, candidate)) = voted.filter(|(_, candidate)| vote != Some(*candidate)) {
             let what = format!("{node} restarts without its vote for {candidate} in term {term}");
-            return Err(InvariantViolation::new(INVARIANT_NAME, what).at(Occasion::Restart));
+            return Err(InvariantViolation::new(INVARIANT_NAME, what));
         }
         if !contains_entry(core.log(), known.last) {
             let EntryId { index, term } = known.last;
             let what = format!(
                 "{node} restarts without entry {index} of term {term}, which it had acknowledged"
             );
-            return Err(InvariantViolation::new(INVARIANT_NAME, what).at(Occasion::Restart));
+            return Err(InvariantViolation::new(INVARIANT_NAME, what));
         }
         Ok((true, voted.is_some()))
     }
@@ -137,7 +137,7 @@ impl ReportedState {
             let what = format!(
                 "{node} sends its vote for {candidate} in term {term} before the vote is durable"
             );
-            return Err(InvariantViolation::new(INVARIANT_NAME, what).at(Occasion::Vote));
+            return Err(InvariantViolation::new(INVARIANT_NAME, what));
         }
         if let Some((_, other)) =
             self.vote.filter(|(voted, other)| (*voted == term) && *other != candidate)

@@ -18,6 +18,9 @@ use crate::witness::InvariantViolation;
 
 const INVARIANT_NAME: &str = "snapshot safety";
 
+/// The most bytes of two differing values that a violation quotes.
+const SHOWN_BYTES_MAX: usize = 80;
+
 /// A reference state machine against which snapshots are compared. It holds the result of the first
 /// `applied` committed entries.
 #[derive(Clone, Debug, Default)]
@@ -63,8 +66,20 @@ impl SnapshotSafety {
         if snapshot.state == self.state && same_members {
             return Ok(());
         }
-        let part = if same_members { "state" } else { "configuration" };
-        let what = format!("{node} has a snapshot up to {last} with the wrong {part}");
+        let difference = match snapshot.state.first_difference(&self.state) {
+            Some((key, values)) => match values.map(|value| value.to_string()) {
+                [found, expected] if found.len() + expected.len() <= SHOWN_BYTES_MAX => {
+                    format!("key {key} is {found}, but the committed entries make it {expected}")
+                }
+                _ => format!("key {key} differs from what the committed entries make it"),
+            },
+            None if !same_members => "the members differ from the committed ones".to_owned(),
+            None if snapshot.state.sessions() != self.state.sessions() => {
+                "the record of applied requests differs from the committed entries".to_owned()
+            }
+            None => "the versions of the keys differ from the committed entries".to_owned(),
+        };
+        let what = format!("{node} has a snapshot up to {last}, in which {difference}");
         Err(InvariantViolation::new(INVARIANT_NAME, what))
     }
 }
@@ -101,7 +116,8 @@ mod tests {
             assert_eq!(safety.check_restored_snapshot(NodeId(1), &valid, &entries), Ok(()));
         }
         let short = snapshot(3, 1, &entries[..2]);
-        assert!(safety.check_restored_snapshot(NodeId(1), &short, &entries).is_err());
+        let what = safety.check_restored_snapshot(NodeId(1), &short, &entries).unwrap_err().what;
+        assert!(what.ends_with("x is [1,2], but the committed entries make it [1,2,3]"), "{what}");
         let early = snapshot(4, 1, &entries);
         assert!(safety.check_restored_snapshot(NodeId(1), &early, &entries[..3]).is_err());
         let other = snapshot(4, 2, &entries);

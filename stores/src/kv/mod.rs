@@ -219,6 +219,13 @@ impl Store {
         Store { sessions_max, ..self }
     }
 
+    /// Returns the first key whose value differs in `other`, with its value here and there.
+    pub(crate) fn first_difference(&self, other: &Self) -> Option<(Key, [Value; 2])> {
+        let keys = self.map.keys().chain(other.map.keys());
+        let key = keys.filter(|&key| self.map.get(key) != other.map.get(key)).min()?;
+        Some((key.clone(), [self, other].map(|it| it.map.get(key).cloned().unwrap_or_default())))
+    }
+
     /// Returns the session table.
     pub(crate) fn sessions(&self) -> &Sessions {
         &self.sessions

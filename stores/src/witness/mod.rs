@@ -26,33 +26,6 @@ impl InvariantViolation {
     pub fn new(invariant: &'static str, what: impl Into<String>) -> Self {
         InvariantViolation { invariant, what: what.into() }
     }
-
-    /// Records at which point the violation was detected, by appending a tag such as ` [restart]`
-    /// to [`what`](Self::what).
-    #[must_use]
-    pub(crate) fn at(mut self, occasion: Occasion) -> Self {
-        self.what += occasion.tag();
-        self
-    }
-}
-
-/// The point at which a violation was detected, for invariants that are checked at several points.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub(crate) enum Occasion {
-    /// A node restarted from its disk.
-    Restart,
-    /// A node sent a vote.
-    Vote,
-}
-
-impl Occasion {
-    fn tag(self) -> &'static str {
-        match self {
-            Occasion::Restart => " [restart]",
-            Occasion::Vote => " [vote]",
-        }
-    }
 }
 
 impl fmt::Display for InvariantViolation {

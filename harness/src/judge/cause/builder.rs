@@ -217,7 +217,7 @@ impl<'a> CauseBuilder<'a> {
             && (leader.term > 0 || !self.nodes.was_interrupted(leader, now));
         let Some(own) = self.nodes.last_election_of(node, now) else {
             self.facts.is_follower = is_certain;
-            return "was not a known leader".to_owned();
+            return "was not seen to be the leader".to_owned();
         };
         // A node does not remain the leader across a restart.
         self.facts.deposed = !self.nodes.has_restarted_since(own, now);

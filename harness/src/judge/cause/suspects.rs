@@ -159,7 +159,8 @@ suspects! {
         "transaction conflict detection that misses some keys or some concurrent commits",
         "MariaDB Galera Cluster (2015)";
     READ_CONFLICTS = "read-conflicts",
-        "transactions that commit without validating the keys they only read",
+        "transactions that commit without validating the keys they only read, which snapshot \
+         isolation allows",
         "PostgreSQL 12.3";
     SNAPSHOT_READ = "snapshot-read",
         "transactions that do not read all keys from the same snapshot",

@@ -135,7 +135,7 @@ fn likely_bugs_depend_on_the_serving_node() {
     assert!(
         follower
             .explanation()
-            .starts_with("n1 served the request: it was not a known leader. n3 had led"),
+            .starts_with("n1 served the request: it was not seen to be the leader. n3 had led"),
         "{}",
         follower.explanation()
     );

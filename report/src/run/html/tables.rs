@@ -49,8 +49,9 @@ pub(crate) fn render_statistics(page: &Page<'_>) -> Html {
     let workload_ns = page.run.map_or(u128::MAX, |run| run.plan.time_limit().as_nanos());
     let leaders = coverage.leaders.iter().filter(|it| u128::from(it.time_ns) <= workload_ns);
     let elections = leaders.count().checked_sub(1);
-    let elections = elections
-        .map(|elections| (many(elections, "election"), "after the initial one".to_owned()));
+    let elections = elections.map(|elections| {
+        (many(elections, "election"), "during the workload, after the initial one".to_owned())
+    });
     let (noun, words) = outcome_words(page.model);
     let outcomes = [ok, fail, info].into_iter().zip(words);
     let outcomes = Vec::from_iter(outcomes.map(|(it, word)| format!("{} {word}", count(it))));
@@ -85,7 +86,9 @@ fn recovery_statistic(results: &Results) -> (String, String) {
         {
             ("not recovered".to_owned(), "a healthy majority accepted no write".to_owned())
         }
-        (Some(ms), _) => ("recovered".to_owned(), format!("in {:.1} s", ms as f64 / 1e3)),
+        (Some(ms), _) => {
+            ("recovered".to_owned(), format!("{:.1} s after the faults", ms as f64 / 1e3))
+        }
         (None, Some(missing)) => ("not recovered".to_owned(), missing.lines().take(1).collect()),
         (None, None) => {
             ("recovery unknown".to_owned(), "the run ended before recovery was checked".to_owned())

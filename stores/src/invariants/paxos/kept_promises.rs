@@ -16,8 +16,8 @@ use crate::paxos::acceptor::{CONFIGURATION, RESERVED, Record, promise_slot, stat
 use crate::paxos::message::{Ballot, Body, Epoch, Message};
 use crate::replica::NodeId;
 
+use crate::witness::InvariantViolation;
 use crate::witness::promise::Records;
-use crate::witness::{InvariantViolation, Occasion};
 
 const INVARIANT_NAME: &str = "kept promises";
 
@@ -166,7 +166,7 @@ impl KeptPromises {
                      with {} and {}",
                     known.promised, known.accepted, cell.promised, cell.accepted
                 );
-                return Err(InvariantViolation::new(INVARIANT_NAME, what).at(Occasion::Restart));
+                return Err(InvariantViolation::new(INVARIANT_NAME, what));
             }
             kept += 1;
         }

@@ -39,7 +39,7 @@ fn rule() -> &'static str {
     if has_namespaces() {
         "a confined node cannot write there. Keep the file in `{data}` or `$TMPDIR`, list its directory \
          in the store file's `private_directories`, or let nodes change your files with \
-         `confine = false` or --no-confine (docs/your-store.md#confinement)"
+         `confine = false` or --no-confine (docs/store-file.md#confinement)"
     } else {
         "without namespaces, a confined node cannot write there. Keep the file in `{data}` or \
          `$TMPDIR`, or let nodes change your files with `confine = false` or --no-confine \

@@ -176,7 +176,7 @@ impl<'a> Audit<'a> {
                 }
                 _ => return Err(format!("the history does not show: {text}")),
             }
-            let roles = ["former leader", "not a known leader", "last known"];
+            let roles = ["former leader", "not seen to be the leader", "last known"];
             forms.extend(roles.into_iter().filter(|role| text.contains(role)));
         }
         match cause.look_for.iter().find(|suspect| !self.supports(&suspect.name)) {
@@ -292,7 +292,7 @@ impl<'a> Audit<'a> {
             return is_current(&c);
         } else if let Some(c) = captures("was {} former leader{}", clause) {
             return own != leader && own.is_some_and(|own| has_term(own, c[1]));
-        } else if clause == "was not a known leader" {
+        } else if clause == "was not seen to be the leader" {
             return own.is_none() && leader.is_some();
         }
         let during = clause.strip_suffix(" (during the operation)");

@@ -110,7 +110,13 @@ fn explanations_of_common_bugs_match_the_history() {
     let forms = audit_planted_bugs(3, |name| bugs.contains(&name));
     assert_covers(
         &forms,
-        &["former leader", "not a known leader", "acknowledged `", "is lost", "still existed"],
+        &[
+            "former leader",
+            "not seen to be the leader",
+            "acknowledged `",
+            "is lost",
+            "still existed",
+        ],
     );
 }
 

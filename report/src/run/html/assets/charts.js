@@ -1,4 +1,4 @@
-// Below the clients, on the same axis: how much was answered, how many operations there were, and how long each
+// Below the clients, on the same axis: how much succeeded, how many operations there were, and how long each
 // function took, as a heat map (Gregg, "Visualizing System Latency", CACM 2010): a mean would hide that some
 // take a hundred times as long.
 
@@ -21,9 +21,9 @@ export function planCharts(ops, { timed, finalReaders }) {
   const functions = [...counts.keys()].sort((a, b) => counts.get(b) - counts.get(a)).slice(0, MOST_FUNCTIONS);
   if (functions.length === 0) return { charts: [], functions };
   const charts = [
-    { kind: "answered", name: "answered", height: 22 },
+    { kind: "success", name: "share ok", height: 22 },
     { kind: "rate", name: "rate", height: 34 },
-    ...functions.map((name, f) => ({ kind: "latency", name: `${name.slice(0, 6)} latency`, f, height: 40 })),
+    ...functions.map((name, f) => ({ kind: "latency", name: `${name.length > 6 ? `${name.slice(0, 5)}.` : name} latency`, f, height: 40 })),
   ];
   return { charts, functions };
 }
@@ -85,17 +85,17 @@ const total = ({ outcomes }, b) => outcomes[b * 3] + outcomes[b * 3 + 1] + outco
 const step = ({ view }, seen) => view.width / seen.buckets;
 
 const PAINT = {
-  answered(c, state, { top, height }, seen) {
+  success(c, state, { top, height }, seen) {
     const { view, palette } = state;
     const width = step(state, seen);
     for (let b = 0; b < seen.buckets; b++) {
       const all = total(seen, b);
       if (all === 0) continue;
-      const lost = (seen.outcomes[b * 3 + 2] / all) * height;
+      const ok = (seen.outcomes[b * 3] / all) * height;
       c.fillStyle = palette["ok-pale"];
-      c.fillRect(view.left + b * width, top + lost, width, height - lost);
+      c.fillRect(view.left + b * width, top + height - ok, width, ok);
       c.fillStyle = palette.info;
-      c.fillRect(view.left + b * width, top, width, lost);
+      c.fillRect(view.left + b * width, top, width, (seen.outcomes[b * 3 + 2] / all) * height);
     }
   },
   rate(c, state, { top, height }, seen) {
@@ -157,7 +157,7 @@ export function chartNames(state) {
     return `${Math.round(ticks / size)} ${unit}`;
   };
   return state.layout.charts.map((chart) => {
-    if (chart.kind === "answered") return [chart, "100 %", ""];
+    if (chart.kind === "success") return [chart, "100 %", ""];
     // In a few milliseconds a rate says nothing.
     if (chart.kind === "rate") return [chart, seconds < 0.01 ? "" : `${Math.round((state.seen?.most ?? 0) / seconds)}/s`, ""];
     return [chart, short(2 ** (high + 1)), short(2 ** low)];
@@ -171,12 +171,12 @@ export function figuresAt(state, x) {
   const b = Math.floor(((x - view.left) / view.width) * seen.buckets);
   const all = b >= 0 && b < seen.buckets ? total(seen, b) : 0;
   if (all === 0) return "no operations invoked";
-  const answered = Math.round((1 - seen.outcomes[b * 3 + 2] / all) * 100);
+  const ok = Math.round((seen.outcomes[b * 3] / all) * 100);
   const rate = Math.round(all / (view.span / 1e6 / seen.buckets));
   const slowest = functions.map((name, f) => {
     let bin = BINS - 1;
     while (bin >= 0 && seen.latencies[f][b * BINS + bin] === 0) bin--;
     return bin < 0 ? "" : `, ${name} up to ${duration(2 ** (bin + 1), true)}`;
   });
-  return `${rate}/s, ${answered} % ok or failed${slowest.join("")}`;
+  return `${rate}/s, ${ok} % ok${slowest.join("")}`;
 }

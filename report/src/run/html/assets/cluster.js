@@ -52,7 +52,7 @@ export function paintNodes(c, state) {
     }
     for (const spell of node.leads) {
       const [x, width] = box(spell);
-      const labels = spell.term ? [`leader, term ${spell.term}`, `term ${spell.term}`, `${spell.term}`] : ["leader"];
+      const labels = spell.term ? [`leader, term ${spell.term}`, `term ${spell.term}`] : ["leader"];
       const words = labels.find((it) => it.length * CHARACTER < width - 8);
       if (!words) continue;
       const end = x + words.length * CHARACTER + 6;
@@ -65,7 +65,10 @@ export function paintNodes(c, state) {
       const words = SAID[spell.condition];
       const room = width - (node.leads.some((it) => it.from < spell.to && spell.from < it.to) ? 110 : 8);
       if (words && words.length * CHARACTER < room) {
-        writeText(c, words, x + width - words.length * CHARACTER - 4, y + height / 2 + 0.5, palette.ink, palette.paper);
+        const left = x + width - words.length * CHARACTER - 4;
+        c.fillStyle = palette.paper;
+        c.fillRect(left - 2, y + 1, words.length * CHARACTER + 4, height - 2);
+        writeText(c, words, left, y + height / 2 + 0.5, palette.ink, palette.paper);
       }
     }
     for (const [at, isAlarming] of node.marks.filter(([at]) => at >= view.from && at <= view.to)) {

@@ -136,7 +136,7 @@ impl<'a> SelectedLogs<'a> {
                         span {
                             (line.text)
                             @if let Some(rank) = line.rank.filter(|rank| rank.count > 1) {
-                                " (" (figures::count(rank.count)) " times)"
+                                " (one of " (figures::count(rank.count)) " similar lines)"
                             }
                         }
                     }
