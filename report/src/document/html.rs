@@ -63,19 +63,7 @@ fn write_code(text: &str, kind: CodeKind) -> Html {
         CodeKind::Source(_) => html! { pre { (text) } },
         CodeKind::Log => html! { pre.lines { (text) } },
         CodeKind::Diagram => html! { pre tabindex="0" { (text) } },
-        CodeKind::Command => html! { pre.lines.command { (unbroken_words(text)) } },
-    }
-}
-
-/// Renders a command so that no line breaks within the name of an option.
-pub(crate) fn unbroken_words(command: &str) -> Html {
-    html! {
-        @for word in command.split_inclusive(' ') {
-            @let is_name = |c: char| c == '-' || c.is_ascii_lowercase();
-            @let rest = if word.starts_with("--") { word.trim_start_matches(is_name) } else { word };
-            @if rest.len() < word.len() { span.option { (word[..word.len() - rest.len()]) } }
-            (rest)
-        }
+        CodeKind::Command => html! { pre.lines.command { (text) } },
     }
 }
 

@@ -100,8 +100,13 @@ fn a_campaign_and_a_hunt_show_their_verdict_their_extent_and_their_violations() 
     run(&dir, campaign, &[cut, "--bug", "stale-read", "--out", "failing"], 1);
     let failing = Screen {
         page: "failing/index.html",
-        texts: &["VIOLATION", "of 1 kind in 3 runs", "raft with stale-read: ", "was stale", "Why"],
-        figures: &["#finding-1 .picture", "#finding-1 .op.culprit", "#finding-1 pre"],
+        texts: &["VIOLATION", "of 1 kind in 3 runs", "raft with stale-read: ", "was stale"],
+        figures: &[
+            "#finding-1 .picture",
+            "#finding-1 .op.culprit",
+            "#finding-1 .node",
+            "#finding-1 pre",
+        ],
     };
     assert_shows(&mut browser, &dir, &failing);
 

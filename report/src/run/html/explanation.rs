@@ -10,7 +10,6 @@ use super::counterexample::diagnosis::{NodeStyle, render_diagnosis};
 use super::counterexample::displayed_operations::DisplayedOperation;
 use super::counterexample::{cycle, figure};
 use super::timeline::axis_unit::AxisUnit;
-use crate::document::html::unbroken_words;
 use crate::document::prose::{explained, prose};
 use crate::document::wording::crash_points::last_crash_point_hits;
 
@@ -83,10 +82,7 @@ pub(super) fn render_crash_points(page: &Page<'_>, shown: &[DisplayedOperation<'
 pub(super) fn render_reproduce_command(page: &Page<'_>) -> Html {
     html! {
         @if let Some(run) = page.run {
-            p.again {
-                span { "Reproduce" } " "
-                code #command { (unbroken_words(&run.reproduce)) }
-            }
+            p.again { span { "Reproduce" } " " code #command { (run.reproduce) } }
         }
     }
 }

@@ -33,11 +33,10 @@ pub(crate) fn render(
             figcaption {
                 "Each bar is an " (term_link("operation", "operation")) " of a "
                 (term_link("process", "process")) " (a client), from request to response. "
-                "Their order and overlap are exact, but their lengths are not to scale. "
+                "Order and overlap are exact, but lengths are not to scale. "
                 "Line numbers refer to the " (term_link("history", "history")) " file. "
                 @if finding.is_some() {
-                    "An operation that cannot be " (term_link("linearized", "linearizable"))
-                    " has a result that no order of the operations explains. "
+                    "One cannot be " (term_link("linearized", "linearizable")) ": no order explains it. "
                 }
                 @if has_cas { code { "cas a -> b" } " is a " (term_link("compare-and-set", "cas")) ". " }
                 @if let Some(finding) = finding { (describe_counterexample(finding, shown.len())) }
