@@ -109,7 +109,7 @@ impl Entry {
     }
 
     /// Returns `true` if each of `words` describes the entry, ignoring case. A verdict must be the entry's
-    /// own, a number must be whole, and one after `seed` must be the seed. `assets/rows.js` does the same.
+    /// own, a number must be whole, and one after `seed` must be the seed. The filter of `assets/rows.js` has these rules too.
     pub fn matches(&self, words: &[String]) -> bool {
         let Entry { run, store, workload, faults, seed, cause, why, .. } = self;
         let names = faults.split(' ').map(kind_name).collect::<Vec<_>>().join(" ");
@@ -126,7 +126,7 @@ impl Entry {
             let wanted_seed = if index > 0 && is_seed(index - 1) {
                 Some(word)
             } else {
-                word.strip_prefix("seed ")
+                word.strip_prefix("seed ").or(word.strip_prefix("seed:"))
             };
             match (state, wanted_seed) {
                 (Some(state), _) => state == self.state,
@@ -339,6 +339,7 @@ mod tests {
         let has =
             |words: &str| one.matches(&words.split(' ').map(str::to_owned).collect::<Vec<_>>());
         assert!(has("Violation raft 7") && has("violations partition seed 7") && has("cut"));
+        assert!(has("seed:7") && !has("seed:1"));
         assert!(!has("valid") && !has("paxos") && !has("seed 1") && !has("40"));
         assert!(one.matches(&["seed 7".into()]) && !one.matches(&["raft register".into()]));
     }

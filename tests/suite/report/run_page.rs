@@ -41,7 +41,7 @@ fn sequential(first_time: u64, operations: &[(&str, &str, u32)]) -> String {
 fn times_without_a_unit_fill_the_axis_and_are_shown_as_recorded() {
     let Some(mut browser) = start_browser() else { return };
     let dir = TestDir::new();
-    for first in [10, 1_700_000_000_000, 1_700_000_000_000_000_001] {
+    for first in [10, 1_700_000_000_000, 5_700_000_000_000_000_001] {
         let stale = [("write", "x", 1), ("write", "x", 2), ("read", "x", 1)];
         open_history(&mut browser, &dir, &sequential(first, &stale), 1);
         let inspector = browser.text(".inspector");
@@ -57,6 +57,10 @@ fn times_without_a_unit_fill_the_axis_and_are_shown_as_recorded() {
         );
         assert!(!browser.text(".situation").contains("pixel"));
     }
+    // A Unix time in nanoseconds has a known unit, however short the operations are.
+    let stale = [("write", "x", 1), ("write", "x", 2), ("read", "x", 1)];
+    open_history(&mut browser, &dir, &sequential(1_700_000_000_000_000_001, &stale), 1);
+    assert!(!browser.text(".inspector").contains("1700000000"));
     assert_eq!(browser.problems(), [""; 0]);
 }
 

@@ -100,7 +100,9 @@ fn anomaly_cell(store: &StoreSummary, kind: AnomalyKind, column: usize) -> Cell 
     match found {
         AnomalyCount { count: 0, .. } if is_incomplete => Cell::classed("unsure", "not tested"),
         AnomalyCount { count: 0, .. } => Cell::classed("held", "none"),
-        AnomalyCount { example: None, .. } => Cell::classed("broken", times),
+        AnomalyCount { example: None, .. } => {
+            Cell::classed("broken", Text::from(times) + in_main_runs.unwrap_or_default())
+        }
         _ => Cell::classed(
             "broken",
             Text::link_to_section(&anomaly_id(column, row), times)

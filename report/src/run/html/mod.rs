@@ -248,7 +248,9 @@ fn header(page: &Page<'_>) -> Frame {
         _ if page.verdict == VerdictKind::Violation => page.findings.decisive().map(|finding| {
             let invariant =
                 finding.name.as_deref().filter(|_| finding.kind == FindingKind::Invariant);
-            (invariant.map_or(finding.kind.as_str(), Signature::invariant_label), false)
+            invariant.map_or((finding.kind.as_str(), false), |name| {
+                (Signature::invariant_label(name), true)
+            })
         }),
         _ => None,
     };

@@ -87,7 +87,7 @@ fn recovery_statistic(results: &Results) -> (String, String) {
             ("not recovered".to_owned(), "a healthy majority accepted no write".to_owned())
         }
         (Some(ms), _) => {
-            ("recovered".to_owned(), format!("{:.1} s after the faults", ms as f64 / 1e3))
+            ("recovered".to_owned(), format!("{:.1} s after the workload", ms as f64 / 1e3))
         }
         (None, Some(missing)) => ("not recovered".to_owned(), missing.lines().take(1).collect()),
         (None, None) => {

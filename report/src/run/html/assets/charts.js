@@ -23,7 +23,7 @@ export function planCharts(ops, { timed, finalReaders }) {
   const charts = [
     { kind: "success", name: "share ok", height: 22 },
     { kind: "rate", name: "rate", height: 34 },
-    ...functions.map((name, f) => ({ kind: "latency", name: `${name.length > 6 ? `${name.slice(0, 5)}.` : name} latency`, f, height: 40 })),
+    ...functions.map((name, f) => ({ kind: "latency", name: name.length > 6 ? name : `${name} latency`, f, height: 40 })),
   ];
   return { charts, functions };
 }

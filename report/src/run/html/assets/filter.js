@@ -8,7 +8,7 @@ import { processName } from "./lanes.js";
 const UNITS = { us: 1, "µs": 1, ms: 1e3, s: 1e6 };
 // Text in quotes, which stays, or a name of two words.
 const NAME = /"[^"]*"|(?<=^|[\s!])(?:(process|key|node|fault|term) +(?=[^\s:<>]+(?:\s|$))|(final reader \d+))/g;
-export const FIELDS = "key, process, f, type, node, lat, during, is";
+export const FIELDS = "key, process, f, type, node, lat, during, term, is";
 
 // A test on operations, or what is wrong with the text. `world` knows operations and faults.
 export function parseFilter(text, world) {
@@ -29,6 +29,9 @@ function parseTerm(term, world) {
   const [, field, values] = /^([a-z]+):(.+)$/s.exec(term) ?? [];
   if (Object.hasOwn(FIELD_TESTS, field)) {
     const tests = (values.match(/(?:"[^"]*"|[^,])+/g) ?? []).map((value) => FIELD_TESTS[field](value, world));
+    // A list of keys may name one that no operation has. Any other unknown value is a mistake.
+    const mistake = tests.find((test) => typeof test === "string");
+    if (mistake && field !== "key") return mistake;
     const understood = tests.filter((test) => typeof test !== "string");
     return understood.length > 0 ? (i) => understood.some((test) => test(i)) : (tests[0] ?? `${field}: needs a value`);
   }
@@ -132,7 +135,7 @@ function anywhere(term, world, problem) {
     inName(i) || isPrinted(ops.execution(i));
   const meanings = /^\d+$/.test(word) ? [] : [ofType, during, ofViolationOnly, ofNodeLane];
   const meaning = meanings.map((of) => of(word, world)).find((test) => typeof test !== "string");
-  const described = faults.filter((fault) => has(fault.words));
+  const described = /^\d+$/.test(word) ? [] : faults.filter((fault) => has(fault.words));
   const inFaults = described.length > 0 ? (i) => described.some((fault) => overlaps(ops, i, fault)) : problem;
   return meaning ?? known(world, inText, inFaults);
 }

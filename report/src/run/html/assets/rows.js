@@ -28,7 +28,7 @@ export function since(seconds) {
 // The kinds of fault as the reports name them.
 const faultNames = (run) => (run.faults ?? "").replace(/\bcut\b/, "partition");
 
-// Whether every word describes a run or a campaign, as `Entry::matches` decides it.
+// Whether every word describes a run or a campaign, by the rules of `Entry::matches`. `is:` selects any state.
 export function matches(run, words) {
   const fields = [run.run, run.state, run.store, run.workload, run.faults, faultNames(run), run.seed, run.cause, run.why];
   run.line ??= fields.join(" ").toLowerCase();

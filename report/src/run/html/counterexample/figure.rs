@@ -34,9 +34,9 @@ pub(crate) fn render(
                 "Each bar is an " (term_link("operation", "operation")) " of a "
                 (term_link("process", "process")) " (a client), from request to response. "
                 "Order and overlap are exact, but lengths are not to scale. "
-                "Line numbers refer to the " (term_link("history", "history")) " file. "
+                "The text counts lines or records in the " (term_link("history", "history")) ". "
                 @if finding.is_some() {
-                    "One cannot be " (term_link("linearized", "linearizable")) ": no order explains it. "
+                    "The marked operation cannot be " (term_link("linearized", "linearizable")) ". "
                 }
                 @if has_cas { code { "cas a -> b" } " is a " (term_link("compare-and-set", "cas")) ". " }
                 @if let Some(finding) = finding { (describe_counterexample(finding, shown.len())) }

@@ -15,6 +15,9 @@ const MIN_PLAUSIBLE_NS: u64 = 10_000;
 const ORIGIN_STEP: i128 = 1_000_000_000;
 /// A first time in this range may be a Unix time in microseconds, from 2001 to 2096.
 const UNIX_MICROSECONDS: Range<i128> = 1_000_000_000_000_000..4_000_000_000_000_000;
+/// A first time in this range is a Unix time in nanoseconds, which is also what dates and seconds are
+/// converted to.
+const UNIX_NANOSECONDS: Range<i128> = UNIX_MICROSECONDS.start * 1000..UNIX_MICROSECONDS.end * 1000;
 
 /// The unit of the horizontal axis.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,7 +57,8 @@ impl AxisUnit {
         }
         let is_brief = long == 0 && last.checked_sub(first).is_some_and(|it| it < MIN_PLAUSIBLE_NS);
         let first = offset + i128::from(first);
-        match short > long || is_brief || UNIX_MICROSECONDS.contains(&first) {
+        let is_implausible = short > long || is_brief || UNIX_MICROSECONDS.contains(&first);
+        match is_implausible && !UNIX_NANOSECONDS.contains(&first) {
             true => AxisUnit::Number { offset, origin: first - first % ORIGIN_STEP },
             false => AxisUnit::Time,
         }

@@ -103,6 +103,7 @@ test("filters", () => {
   assert.deepEqual(rows("key:x1,x2 !f:read"), [0, 2]);
   assert.deepEqual(rows("p:3"), [2]);
   assert.deepEqual(rows("process:0,4294967297"), [0, 3]);
+  assert.match(parseFilter("type:failed,indeterminat", world(ops)).error, /unknown type indeterminat/);
   assert.deepEqual(rows("type:info"), [1]);
   assert.deepEqual(rows("node:n2"), [1, 2]);
   assert.deepEqual(rows("lat>1.5ms"), [0]);
