@@ -29,7 +29,7 @@ use tokio::net::TcpListener;
 use tokio::sync::broadcast;
 
 use super::index::{Changes, Index};
-use super::links::linked;
+use super::links::Links;
 use super::summaries;
 
 /// Interval between checks for changes while a page is open.
@@ -219,7 +219,7 @@ async fn serve_file(State(shared): State<ServerState>, uri: Uri) -> Response {
     let read = move || {
         let respond = |name: &Path, page: String| {
             Some(
-                (content_headers(name), linked(page, &shared.root, name.parent()?, ""))
+                (content_headers(name), Links::new(&shared.root, "").add(page, name.parent()?))
                     .into_response(),
             )
         };
@@ -275,7 +275,7 @@ fn render_directory_listing(root: &Path, directory: &Path) -> Option<String> {
         fs::read_dir(directory).ok()?.flatten().filter_map(entry).collect();
     files.sort();
     let place = directory.strip_prefix(root).ok()?;
-    Some(linked(render_files(&place.to_string_lossy(), &files), root, place, ""))
+    Some(Links::new(root, "").add(render_files(&place.to_string_lossy(), &files), place))
 }
 
 /// Resolves the URL `path` to a file or directory inside `root`. Returns `None` if it lies outside,

@@ -12,7 +12,7 @@ use rashomon_report::internal::summary::entry::BUG_REPORT_FILE;
 use rashomon_report::internal::summary::home_page::render;
 
 use super::index::Index;
-use super::links::linked;
+use super::links::Links;
 use super::summaries;
 use crate::compare::DATA_FILE;
 
@@ -30,6 +30,7 @@ pub(crate) fn write(root: &Path, site: &Path) -> io::Result<usize> {
     // Copying a file onto itself would empty it.
     let is_in_place = site.exists() && site.canonicalize()? == root.canonicalize()?;
     let home = Index::open(root).home();
+    let mut links = Links::new(root, HOME_PAGE);
     let runs = home.runs.iter().map(|entry| &entry.run);
     let runs = runs.chain(home.campaigns.iter().map(|campaign| &campaign.run));
     for run in runs.filter(|run| !is_in_place && path_stays_inside_root(root, run)) {
@@ -53,7 +54,7 @@ pub(crate) fn write(root: &Path, site: &Path) -> io::Result<usize> {
                     // The nodes' logs are not exported, so their links become plain text.
                     let page = String::from_utf8_lossy(&contents)
                         .replace("<a href=\"nodes/", "<a title=\"nodes/");
-                    contents = linked(page, root, Path::new(run), HOME_PAGE).into_bytes();
+                    contents = links.add(page, Path::new(run)).into_bytes();
                 }
                 // An existing `index.html` shows that this directory is an earlier export, whose
                 // files may be overwritten. An interrupted export has none, so also accept a file
@@ -72,7 +73,7 @@ pub(crate) fn write(root: &Path, site: &Path) -> io::Result<usize> {
     for name in home.campaigns.iter().map(|campaign| &campaign.run) {
         let Some(summary) = summaries::page(&root.join(name)) else { continue };
         let file = site.join(name).join(summaries::PAGE_NAME);
-        OutputKind::Page.write(&file, linked(summary, root, Path::new(name), HOME_PAGE))?;
+        OutputKind::Page.write(&file, links.add(summary, Path::new(name)))?;
     }
     OutputKind::Page.write(&page, render(&home, false))?;
     Ok(home.runs.len())

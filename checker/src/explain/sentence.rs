@@ -201,7 +201,7 @@ impl SentenceBuilder<'_> {
                     None if self.explanation.order.is_empty() => {
                         "but no order of the operations allows that result".to_owned()
                     }
-                    None => "but that result is impossible in the initial state".to_owned(),
+                    None => "but no earlier operation explains that result".to_owned(),
                 }
             }
             Cause::NoOrder => {

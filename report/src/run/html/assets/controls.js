@@ -14,7 +14,7 @@ const HELP = [
   ["Charts", "Below the lanes are the share of operations that succeeded, their rate, and the latency of each function, all by time of invocation."],
   MOUSE,
   ["Keyboard", "← and → follow the order of the selected key, ↑ and ↓ change lanes, n and N move between matching operations, f and F between faults, Shift+arrows pan, + and - zoom, 0 shows the whole run, Enter zooms to the selected operation, and / focuses the filter, where Enter goes to the next match."],
-  ["Filter", "key:, process:, f: (function), type: (ok, failed or indeterminate), node:, during: (a fault), term: (at its leader), is:violation, lat> and lat< (latency). Separate alternatives with commas, and negate a filter with !. Any other word is looked for in all fields."],
+  ["Filter", "key:, process:, f: (function), type: (ok, failed or indeterminate), node:, during: (a fault), term: (at its leader), line:, is:violation, lat> and lat< (latency). Separate alternatives with commas, and negate a filter with !. Any other word is looked for in all fields."],
 ];
 
 // What the colours mean. It lists only what the timeline has.

@@ -7,14 +7,14 @@ import { processName } from "./lanes.js";
 
 const UNITS = { us: 1, "µs": 1, ms: 1e3, s: 1e6 };
 // Text in quotes, which stays, or a name of two words.
-const NAME = /"[^"]*"|(?<=^|[\s!])(?:(process|key|node|fault|term) +(?=[^\s:<>]+(?:\s|$))|(final reader \d+))/g;
-export const FIELDS = "key, process, f, type, node, lat, during, term, is";
+const NAME = /"[^"]*"|(?<=^|[\s!])(?:(process|key|node|fault|term|line|element) +(?=[^\s:<>]+(?:\s|$))|(final reader \d+))/g;
+export const FIELDS = "key, process, f, type, node, lat, during, term, line, is";
 
 // A test on operations, or what is wrong with the text. `world` knows operations and faults.
 export function parseFilter(text, world) {
   const tests = [];
   // The page names things as in `process 22`.
-  const fielded = text.replace(NAME, (whole, field, reader) => (field ? `${field}:` : reader ? `process:"${reader}"` : whole));
+  const fielded = text.replace(/\bcas \[(\S+) (\S+)\]/g, "cas $1 -> $2").replace(NAME, (whole, field, reader) => (field ? `${field}:` : reader ? `process:"${reader}"` : whole));
   for (const word of fielded.match(/(?:"[^"]*"|\S)+/g) ?? []) {
     const not = word.startsWith("!");
     const test = parseTerm(not ? word.slice(1) : word, world);
@@ -25,7 +25,7 @@ export function parseFilter(text, world) {
 }
 
 function parseTerm(term, world) {
-  if (/^lat[<>:]/.test(term)) return latency(term, world);
+  if (/^lat(ency)?[<>:]/.test(term)) return latency(term, world);
   const [, field, values] = /^([a-z]+):(.+)$/s.exec(term) ?? [];
   if (Object.hasOwn(FIELD_TESTS, field)) {
     const tests = (values.match(/(?:"[^"]*"|[^,])+/g) ?? []).map((value) => FIELD_TESTS[field](value, world));
@@ -104,6 +104,8 @@ const FIELD_TESTS = {
   f: having("function", (ops, i) => ops.f(i)),
   function: having("function", (ops, i) => ops.f(i)),
   node: having("node", (ops, i) => ops.node(i)),
+  line: having("line", (ops, i) => String(ops.line[i])),
+  element: (value, world) => anywhere(value, world, `no operation has the element “${value}”`),
   p: ofProcess,
   process: ofProcess,
   type: ofType,
@@ -115,7 +117,7 @@ const FIELD_TESTS = {
 };
 
 function latency(term, { ops, timed }) {
-  const [, sign, number, unit] = /^lat([<>])(\d+(?:\.\d+)?)(us|µs|ms|s)?$/.exec(term) ?? [];
+  const [, sign, number, unit] = /^lat(?:ency)?([<>])(\d+(?:\.\d+)?)(us|µs|ms|s)?$/.exec(term) ?? [];
   if (timed !== true && (!sign || unit)) return "these times have no unit; write the latency filter like lat>50";
   if (timed === true && !unit) return "invalid latency filter; write it like lat>50ms or lat<2s";
   const limit = Number(number) * (UNITS[unit] ?? 1);
@@ -132,7 +134,7 @@ function anywhere(term, world, problem) {
   const inName = (i) => !/^\d+$/.test(word) && [processName(world, ops.process[i]), lanes.names[lanes.of[i]]].some(has);
   const inText = (i) =>
     ops.key(i) === term || ops.node(i) === term || [ops.label[i], ops.error(i), shown.get(i) ?? ""].some(has) ||
-    inName(i) || isPrinted(ops.execution(i));
+    inName(i) || (!/\d$/.test(word) && has(ops.key(i) ?? "")) || isPrinted(ops.execution(i));
   const meanings = /^\d+$/.test(word) ? [] : [ofType, during, ofViolationOnly, ofNodeLane];
   const meaning = meanings.map((of) => of(word, world)).find((test) => typeof test !== "string");
   const described = /^\d+$/.test(word) ? [] : faults.filter((fault) => has(fault.words));

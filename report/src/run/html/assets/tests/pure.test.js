@@ -107,6 +107,8 @@ test("filters", () => {
   assert.deepEqual(rows("type:info"), [1]);
   assert.deepEqual(rows("node:n2"), [1, 2]);
   assert.deepEqual(rows("lat>1.5ms"), [0]);
+  assert.deepEqual(rows("latency>1.5ms"), [0]);
+  assert.deepEqual(rows(`line ${ops.line[2]}`), [2]);
   assert.deepEqual(rows("lat<1.5ms"), [2, 3]);
   assert.deepEqual(rows("!lat>1ms"), [1, 2, 3]);
   assert.deepEqual(rows("during:cut"), [0]);
