@@ -16,7 +16,7 @@ screenshot() {
     --user-data-dir="$scratch/profile" --window-size="1280,$3" --screenshot="$images/$2.png" "file://$scratch/$1"
 }
 
-screenshot samples/report/report.html report 600
+screenshot samples/report/report.html report 560
 screenshot samples/comparison/comparison.html compare 1380
-screenshot samples/two-stores/comparison.html requests 370
+screenshot samples/two-stores/comparison.html requests 520
 screenshot samples/campaign/index.html campaign 1240

@@ -192,7 +192,7 @@ pub(super) fn format_details(
 ) -> Styled {
     let keys = match checked.keys {
         0 | 1 => String::new(),
-        keys => format!(", {keys} keys"),
+        keys => format!(", {keys} {}s", key_noun(checked)),
     };
     let time = Some(checked.milliseconds.total()).filter(|time| *time > 0.0);
     let engines = Some(engine_names(&checked.engines)).filter(|engines| !engines.is_empty());
@@ -374,6 +374,11 @@ pub(super) fn format_table_row(entry: &HistoryResult, width: usize, certify: boo
     };
     table.push(cells.into_iter().map(Text::name));
     to_plain_text(&[Block::Table(table)]) + &reading
+}
+
+/// Returns what the count of keys counts. A set's violation is found among its elements.
+pub(super) fn key_noun(checked: &Report) -> &'static str {
+    checked.counterexample.as_ref().map_or("key", |found| found.explanation.key_noun())
 }
 
 /// Returns the cells of a checked history's line in the table.

@@ -136,7 +136,7 @@ fn render_report(
     let name = Path::new(&checked.file).file_name().map(|name| name.to_string_lossy().into_owned());
     let keys = match checked.keys {
         0 | 1 => String::new(),
-        keys => format!(" · {}", figures::many(keys, "key")),
+        keys => format!(" · {}", figures::many(keys, format_results::key_noun(checked))),
     };
     let page = Page {
         name: name.unwrap_or_else(|| checked.file.clone()),

@@ -65,6 +65,14 @@ fn times_without_a_unit_fill_the_axis_and_are_shown_as_recorded() {
 }
 
 #[test]
+fn the_cause_of_a_write_that_every_node_lacks_singles_out_no_reader() {
+    let line = "test --sim --store eventual --bug larger-set-wins --workload set --seed 1 --time-limit 10s";
+    let run = TestDir::new().rashomon(&Vec::from_iter(line.split(' ')));
+    assert!(run.stdout.contains("n2 had acknowledged `add 2`"), "{}", run.stdout);
+    assert!(!run.stdout.contains("served the request"), "{}", run.stdout);
+}
+
+#[test]
 fn the_filter_knows_the_words_of_the_page_and_the_inspector_has_the_error() {
     let Some(mut browser) = start_browser() else { return };
     let dir = TestDir::new();

@@ -157,7 +157,10 @@ impl<'a> CauseBuilder<'a> {
         if !clauses.is_empty() {
             let text = format!("{node} {verb} the request: it {}.", join_with_and(&clauses));
             self.state(text, [node]);
-        } else if self.nodes.has_events() && self.nodes.is_unaffected(node, during) {
+        } else if self.nodes.has_events()
+            && self.nodes.is_unaffected(node, during)
+            && !self.is_result_of_every_node()
+        {
             self.state(
                 format!("{node} {verb} the request, and no fault affected it then."),
                 [node],
@@ -401,6 +404,19 @@ impl<'a> CauseBuilder<'a> {
 
     fn is_final_read(&self, read: &Operation<'_>) -> bool {
         self.final_reads_ns.is_some_and(|start| read.call_time() >= Some(start))
+    }
+
+    /// Returns whether the wrong result is that of several final reads, and of all. No node stands out then.
+    fn is_result_of_every_node(&self) -> bool {
+        let observer = self.observer;
+        let is_alike = |read: &Operation<'_>| {
+            (read.f(), read.key(), read.outcome()) == (observer.f(), observer.key(), Outcome::Ok)
+        };
+        let reads = self.history.operations().filter(|it| self.is_final_read(it) && is_alike(it));
+        let results: Vec<_> = reads.map(|read| read.output()).collect();
+        self.is_final_read(&observer)
+            && results.len() > 1
+            && results.iter().all(|result| *result == observer.output())
     }
 
     /// States whether any fault was active, for a history that does not name the serving nodes.

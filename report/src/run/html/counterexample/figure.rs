@@ -34,7 +34,7 @@ pub(crate) fn render(
                 "Each bar is an " (term_link("operation", "operation")) " of a "
                 (term_link("process", "process")) " (a client), from request to response. "
                 "Order and overlap are exact, but lengths are not to scale. "
-                "The text counts lines or records in the " (term_link("history", "history")) ". "
+                "Line and record numbers refer to the " (term_link("history", "history")) ". "
                 @if finding.is_some() {
                     "The marked operation cannot be " (term_link("linearized", "linearizable")) ". "
                 }
