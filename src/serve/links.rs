@@ -31,7 +31,7 @@ impl<'a> Links<'a> {
         let campaigns = parents.filter_map(|(levels, parent)| {
             Some(LinkUp { label: self.label(parent)?, url: up(levels) + summaries::PAGE_NAME })
         });
-        with_links_up(page, &Vec::from_iter([home].into_iter().chain(campaigns.last())))
+        with_links_up(page, &[home].into_iter().chain(campaigns.last()).collect::<Vec<_>>())
     }
 
     fn label(&mut self, place: &Path) -> Option<&'static str> {

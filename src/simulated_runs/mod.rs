@@ -102,7 +102,7 @@ pub(crate) fn simulate_plan(
 
 /// Writes the files and the report of `run` into a new directory in `parent`.
 fn save_simulated_run(run: &mut CheckedRun, parent: &Path) -> anyhow::Result<RunDir> {
-    run.add_node_activity(&Stores)?;
+    run.add_messages(&Stores)?;
     let directory = run.write(parent)?;
     let scenario = directory.path().join("scenario.toml");
     run.judged.results.reproduce = format!("rashomon sim --scenario {}", quote(scenario.display()));
@@ -112,7 +112,7 @@ fn save_simulated_run(run: &mut CheckedRun, parent: &Path) -> anyhow::Result<Run
 
 /// Writes the files and the report of `run` into the subdirectory `name` of `directory`.
 fn save_report(run: &mut CheckedRun, directory: &Path, name: &str) -> anyhow::Result<()> {
-    run.add_node_activity(&Stores)?;
+    run.add_messages(&Stores)?;
     output::create_directory_inside(directory, name)?;
     let place = RunDir::open(directory.join(name));
     run.write_into(&place)?;

@@ -52,6 +52,11 @@ const TOPICS_BY_SUBJECT: [&[Topic]; 8] = [
 /// All glossary entries, grouped by subject.
 pub const ALL: &[Topic] = &concatenate_subjects();
 
+/// Returns whether `name` is that of an invariant of the built-in stores, which says what must hold.
+pub(crate) fn is_store_invariant(name: &str) -> bool {
+    invariants::TOPICS.iter().any(|topic| topic.name == name)
+}
+
 const TOPIC_COUNT: usize = {
     let (mut count, mut subject) = (0, 0);
     while subject < TOPICS_BY_SUBJECT.len() {

@@ -41,7 +41,7 @@ impl CheckedRun {
     ///
     /// # Errors
     /// If the scenario cannot be simulated again.
-    pub fn add_node_activity(&mut self, system: &dyn Simulated) -> Result<(), SeedError> {
+    pub fn add_messages(&mut self, system: &dyn Simulated) -> Result<(), SeedError> {
         let Some(interval) = self.violation_interval() else { return Ok(()) };
         let record = RecordOptions { messages: Some(interval), ..RecordOptions::NOTHING };
         let recorded = system.simulate(&self.scenario, record);

@@ -335,7 +335,7 @@ fn write_traces(path: &Path, traces: &[(NodeId, Vec<u8>)]) -> io::Result<()> {
 /// returned as an exit code, so that the verdict is still printed.
 pub(super) fn save_run(run: &mut CheckedRun, out: Option<&Path>, is_new: bool) -> Exit {
     let Some(out) = out else { return Exit::Valid };
-    if let Err(error) = run.add_node_activity(&Stores) {
+    if let Err(error) = run.add_messages(&Stores) {
         return fail(Exit::Bug, &error);
     }
     let saved = run.write(out).map_err(anyhow::Error::from).and_then(|directory| {

@@ -65,6 +65,15 @@ fn times_without_a_unit_fill_the_axis_and_are_shown_as_recorded() {
 }
 
 #[test]
+fn the_header_says_that_an_invariant_is_violated() {
+    let dir = TestDir::new();
+    let line = "test --sim --bug no-sessions --workload counter --seed 1 --time-limit 10s";
+    dir.rashomon(&Vec::from_iter(line.split(' ')));
+    let page = std::fs::read_to_string(dir.path().join("runs/latest/report.html")).unwrap();
+    assert!(page.contains(">snapshot safety violated</a></span></h1>"));
+}
+
+#[test]
 fn the_cause_of_a_write_that_every_node_lacks_singles_out_no_reader() {
     let line = "test --sim --store eventual --bug larger-set-wins --workload set --seed 1 --time-limit 10s";
     let run = TestDir::new().rashomon(&Vec::from_iter(line.split(' ')));

@@ -191,7 +191,7 @@ mod tests {
             (index_page_script(), index_page_style()),
             (summary_script(), summary_style()),
         ] {
-            assert!(script.len() + style.len() <= 108_000, "{}", script.len() + style.len());
+            assert!(script.len() + style.len() <= 109_000, "{}", script.len() + style.len());
             for source in [&script, &style] {
                 assert!(!source.contains("</") && !source.contains("<!--"));
             }

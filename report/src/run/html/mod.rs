@@ -42,6 +42,7 @@ use rashomon_harness::internal::workload::script::Script;
 use rashomon_harness::results::Results;
 
 use crate::document::terms::term_link;
+use crate::glossary;
 use counterexample::allowed_anomaly::AllowedAnomaly;
 use counterexample::displayed_operations::{self, DisplayedOperation};
 use frame::{Frame, Shell, verdict_class};
@@ -249,7 +250,7 @@ fn header(page: &Page<'_>) -> Frame {
             let invariant =
                 finding.name.as_deref().filter(|_| finding.kind == FindingKind::Invariant);
             invariant.map_or((finding.kind.as_str(), false), |name| {
-                (Signature::invariant_label(name), true)
+                (Signature::invariant_label(name), glossary::is_store_invariant(name))
             })
         }),
         _ => None,

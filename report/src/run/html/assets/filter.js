@@ -14,7 +14,7 @@ export const FIELDS = "key, process, f, type, node, lat, during, term, line, is"
 export function parseFilter(text, world) {
   const tests = [];
   // The page names things as in `process 22`.
-  const fielded = text.replace(/\bcas \[(\S+) (\S+)\]/g, "cas $1 -> $2").replace(NAME, (whole, field, reader) => (field ? `${field}:` : reader ? `process:"${reader}"` : whole));
+  const fielded = text.replace(/\bcas \[(\S+) (\S+)\]/g, 'cas:"$1 -> $2"').replace(NAME, (whole, field, reader) => (field ? `${field}:` : reader ? `process:"${reader}"` : whole));
   for (const word of fielded.match(/(?:"[^"]*"|\S)+/g) ?? []) {
     const not = word.startsWith("!");
     const test = parseTerm(not ? word.slice(1) : word, world);
@@ -105,7 +105,9 @@ const FIELD_TESTS = {
   function: having("function", (ops, i) => ops.f(i)),
   node: having("node", (ops, i) => ops.node(i)),
   line: having("line", (ops, i) => String(ops.line[i])),
-  element: (value, world) => anywhere(value, world, `no operation has the element “${value}”`),
+  element: (value, world) =>
+    known(world, (i) => world.ops.label[i].split(/[\s[\]]/).includes(value), `no operation has the element “${value}”`),
+  cas: having("cas", (ops, i) => ops.label[i].replace(/^cas /, "")),
   p: ofProcess,
   process: ofProcess,
   type: ofType,

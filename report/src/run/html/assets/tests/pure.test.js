@@ -108,6 +108,9 @@ test("filters", () => {
   assert.deepEqual(rows("node:n2"), [1, 2]);
   assert.deepEqual(rows("lat>1.5ms"), [0]);
   assert.deepEqual(rows("latency>1.5ms"), [0]);
+  assert.deepEqual(rows("!cas [1 2]"), [0, 1, 3]);
+  assert.match(parseFilter("cas [2 1]", world(ops)).error, /no operation has the cas/);
+  assert.deepEqual(rows("element 2"), [2]);
   assert.deepEqual(rows(`line ${ops.line[2]}`), [2]);
   assert.deepEqual(rows("lat<1.5ms"), [2, 3]);
   assert.deepEqual(rows("!lat>1ms"), [1, 2, 3]);
